@@ -3416,6 +3416,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/single-points": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the servers, zones and repositories whose loss alone would stop a cluster, or cost it its data or all its backups. */
+        get: operations["whatif.list"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/tokens": {
         parameters: {
             query?: never;
@@ -3462,6 +3479,23 @@ export interface paths {
         put?: never;
         /** Revokes a token, by its id or name, and creates a successor with the same holder, permissions and lifetime. The successor of `ci` is named `ci-2`. */
         post: operations["tokens.rotate"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/what-if": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Says what the loss of a server, a zone, a repository or Holdfast would mean for the project’s clusters. It changes nothing. */
+        get: operations["whatif.foresee"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -8452,6 +8486,51 @@ export interface components {
             level: "info" | "warning" | "error";
             text: string;
         };
+        LossForecast: {
+            clusters: {
+                /** @description How to survive this loss. */
+                advice?: string;
+                /**
+                 * @description Clients that know only the present address would not find the cluster again.
+                 * @enum {boolean}
+                 */
+                changesAddress?: true;
+                /**
+                 * @description If nothing that is lost comes back. `backups`: the data is safe, but no backup of it is left.
+                 * @enum {string}
+                 */
+                dataLoss: "nothing" | "recent-writes" | "backups" | "since-backup" | "everything";
+                /** @description Why, in sentences. Their wording may change. */
+                detail: string;
+                id: string;
+                name: string;
+                /** @description Until somebody acts, writes stay stopped, or no backup is taken. */
+                needsPerson: boolean;
+                /** @description An estimate. */
+                pauseMs?: number;
+                /**
+                 * Format: date-time
+                 * @description If the backups matter: the newest time that those which are left can restore.
+                 */
+                restorableUntil?: string;
+                /**
+                 * @description `depends`: on something that Holdfast does not know. `none`: the cluster takes no writes now.
+                 * @enum {string}
+                 */
+                writes: "none" | "continue" | "pause" | "depends" | "stop";
+            }[];
+            /**
+             * @description What becomes of Holdfast’s own services, as far as their servers are known.
+             * @enum {string}
+             */
+            holdfast: "runs" | "moves" | "stops";
+            /**
+             * @description `computer`: the one that has all machines of clusters of the providers local and docker.
+             * @enum {string}
+             */
+            kind: "server" | "zone" | "computer" | "repository" | "holdfast";
+            name: string;
+        };
         MachineSize: {
             cpuCount: number;
             diskBytes: number;
@@ -12606,6 +12685,11 @@ export interface components {
             oidc?: {
                 name: string;
             };
+        };
+        SinglePoints: {
+            clustersChecked: number;
+            /** @description Each with the clusters that would not survive it. The loss that concerns the most comes first. */
+            items: components["schemas"]["LossForecast"][];
         };
         /** @description Only of a standby. It serves reads, takes no writes and no backups, and has no failover. */
         Standby: {
@@ -21566,6 +21650,35 @@ export interface operations {
             };
         };
     };
+    "whatif.list": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Lists the servers, zones and repositories whose loss alone would stop a cluster, or cost it its data or all its backups. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinglePoints"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "tokens.list": {
         parameters: {
             query?: never;
@@ -21682,6 +21795,40 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["RotatedToken"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "whatif.foresee": {
+        parameters: {
+            query: {
+                /** @description `computer`: the one that has all machines of clusters of the providers local and docker. */
+                kind: "server" | "zone" | "computer" | "repository" | "holdfast";
+                /** @description A server by its node’s name, its host’s id or its address; a zone or a cloud’s region; a repository by its URL or id, or its bucket. */
+                name?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Says what the loss of a server, a zone, a repository or Holdfast would mean for the project’s clusters. It changes nothing. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["LossForecast"];
                 };
             };
             /** @description A problem. */

@@ -189,3 +189,8 @@ export * from './standby/standby.decide.js';
 export * from './standby/standby.rules.js';
 export * from './standby/standby.shape.js';
 export * from './standby/standby.state.js';
+export * from './health/succession.js';
+export * from './what-if/added-single-points.js';
+export * from './what-if/fleet-losses.js';
+export * from './what-if/forecast.js';
+export { DATA_LOSSES } from './what-if/lost-data.js';

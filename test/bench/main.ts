@@ -46,6 +46,7 @@ import { pauses } from './pauses.js';
 import { threeServers } from './three-servers.js';
 import { upgrade } from './upgrade.js';
 import { watch } from './watch.js';
+import { whatIf } from './what-if.js';
 
 const BENCHMARKS: readonly Benchmark[] = [
   ...[append, replay, longHistory, stepOverhead, accept, clustersList, audit, dashboard, deploy, addNode, resync, backups, backupLatency, migration, promote],
@@ -60,6 +61,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   collecting,
   logFlood,
   loadStorage,
+  whatIf,
 ];
 
 interface Outcome {

@@ -36,4 +36,5 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number | undefined>> = {
   collecting: undefined,
   'log-flood': 5,
   'load-storage': 1,
+  'what-if': 5,
 };

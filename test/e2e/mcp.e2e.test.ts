@@ -98,6 +98,8 @@ describe('an agent reads', () => {
     await holdsSoon(async () => expect(await agent.call('list_clusters')).toMatchObject({ items: [{ name: cluster, health: 'healthy' }] }));
     expect(await agent.call('get_cluster', { cluster })).toMatchObject({ health: { state: 'healthy' }, nodes: [{ role: 'primary' }, { role: 'replica' }] });
     expect(await agent.call('get_cluster', { cluster, view: 'schedule' })).toMatchObject({ items: [] });
+    expect(await agent.call('what_if', { kind: 'server', name: `${cluster}-2` })).toMatchObject({ items: [{ name: cluster, loss: { kind: 'server' } }] });
+    expect(await agent.all('what_if', {})).toContainEqual(expect.objectContaining({ loss: expect.objectContaining({ kind: 'computer' }), writes: 'stop' }));
     expect(await agent.call('get_costs')).toMatchObject({ items: [], total: 0 });
   });
 

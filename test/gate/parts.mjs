@@ -109,6 +109,7 @@ export const GATE = {
     'browser/connect',
     'browser/findings',
     'browser/plans',
+    'browser/what-if',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
     'browser/labels',
   ],

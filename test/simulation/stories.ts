@@ -16,6 +16,7 @@ import { SITE_LOSSES } from './site-losses.js';
 import { SITE_SWITCHES } from './site-switches.js';
 import { UNFINISHED_WORK } from './unfinished-work.js';
 import { WAITS } from './waits.js';
+import { WHAT_IF } from './what-if.js';
 import type { Server } from './world/server.js';
 
 type Story = (simulation: Simulation, primary: Server, second: Server, third: Server) => Promise<unknown>;
@@ -56,6 +57,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...PRIORITIES,
   ...SITE_SWITCHES,
   ...SITE_LOSSES,
+  ...WHAT_IF,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

@@ -17,3 +17,4 @@ export * from './time.js';
 export * from './money.js';
 export * from './week.js';
 export * from './wording.js';
+export * from './forecast-words.js';

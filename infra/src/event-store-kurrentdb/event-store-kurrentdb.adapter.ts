@@ -94,6 +94,11 @@ export class KurrentDbEventStore implements EventStoreAdapter {
     return this.states.read(stream, fold, options.at);
   }
 
+  async readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
+    const streams = (await this.listStreams(prefix)).map((stream) => ({ stream }));
+    return this.states.readEach(streams, fold);
+  }
+
   async readOperationBounds(operationId: string): Promise<RecordedFact[]> {
     return this.fetch(await this.index.operationBounds(operationId));
   }

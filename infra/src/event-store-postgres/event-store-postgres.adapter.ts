@@ -10,7 +10,7 @@ import { migrate } from '../migrations/index.js';
 import { Announcer, POLL_MS, WakeUp } from './announcements.js';
 import { append, appendWithin, importFacts } from './append.js';
 import { createPool, sqlOn, toPortError } from './pool.js';
-import { expectReached, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
+import { expectReached, listStreamEnds, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
 import { ReplicatedFacts } from './replicated-facts.js';
 
 const RECONNECT_DELAY_MS = 250;
@@ -68,6 +68,10 @@ export class PostgresEventStore implements EventStoreAdapter {
 
   readState<S>(stream: string, fold: StateFold<S>, options: { at?: Date } = {}): Promise<StreamState<S> | undefined> {
     return this.read(() => this.states.read(stream, fold, options.at), (state) => state?.last);
+  }
+
+  readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
+    return this.guard(async () => this.states.readEach(await listStreamEnds(this.pool, prefix), fold));
   }
 
   readOperationBounds(operationId: string): Promise<RecordedFact[]> {

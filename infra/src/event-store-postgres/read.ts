@@ -1,5 +1,6 @@
 import { POSITION_START, PositionLost, type FactPage, type Position, type ReadAllOptions, type RecordedFact } from '@holdfast/domain';
 import type { Pool } from 'pg';
+import type { StreamEnd } from '../event-store-support/index.js';
 
 /** `tx` is cast to text, because the driver does not support xid8. */
 const COLUMNS = 'global_position, tx::text as tx, stream, version, event_id, type, schema_version, data, meta, at';
@@ -157,6 +158,15 @@ const LIST_STREAMS = {
   name: 'list-streams',
   text: `select stream from event_store.events where version = 0 and stream collate "C" >= $1 and stream collate "C" < $1 || chr(1114111) order by stream collate "C"`,
 };
+
+const LIST_STREAM_ENDS = {
+  name: 'list-stream-ends',
+  text: `select stream, (select event_id from event_store.events where stream = begun.stream order by version desc limit 1) as "lastId"
+    from (${LIST_STREAMS.text}) as begun`,
+};
+
+export const listStreamEnds = async (pool: Pool, prefix: string): Promise<StreamEnd[]> =>
+  (await pool.query<StreamEnd>({ ...LIST_STREAM_ENDS, values: [prefix] })).rows;
 
 export const listStreams = async (pool: Pool, prefix: string): Promise<string[]> => {
   const { rows } = await pool.query<{ stream: string }>({ ...LIST_STREAMS, values: [prefix] });

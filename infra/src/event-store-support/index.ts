@@ -1,4 +1,5 @@
 import type { EventStore, Position, RecordedFact, StateFold, StreamState } from '@holdfast/domain';
+import pLimit from 'p-limit';
 
 /** What an adapter offers besides the port, so that facts can be moved. Its positions are two groups of 16 hexadecimal digits, and begin with 0000. */
 export interface EventStoreAdapter extends EventStore {
@@ -28,6 +29,16 @@ interface Wanted<S> {
   readonly at: Date | undefined;
 }
 
+/** Leaves the database's other connections to other requests. */
+const READS_AT_ONCE = 4;
+
+export interface StreamEnd {
+  readonly stream: string;
+  readonly lastId?: string;
+}
+
+const keyOf = <S>(stream: string, { name, shape }: StateFold<S>): string => JSON.stringify([stream, name, shape]);
+
 type ReadStream = (stream: string, options: { fromVersion: number; limit: number }) => Promise<RecordedFact[]>;
 
 /** Folds streams incrementally from cached or stored states. A state whose last fact is not in the stream is discarded. */
@@ -41,12 +52,22 @@ export class StreamStates {
 
   async read<S>(stream: string, fold: StateFold<S>, at?: Date): Promise<StreamState<S> | undefined> {
     const wanted = { stream, fold, at };
-    const key = JSON.stringify([stream, fold.name, fold.shape]);
+    const key = keyOf(stream, fold);
     const remembered = this.remembered.get(key) as StreamState<S> | undefined;
     const isUsable = remembered !== undefined && !isAfter(remembered.last.at, at);
     const state = (isUsable ? await this.goOn(wanted, remembered) : undefined) ?? (await this.goOn(wanted, undefined));
     if (at === undefined) this.remember(key, state);
     return state;
+  }
+
+  /** A stream whose last fact is named, and has been folded before, is not read. */
+  async readEach<S>(streams: readonly StreamEnd[], fold: StateFold<S>): Promise<Map<string, S>> {
+    const entries = await pLimit(READS_AT_ONCE).map(streams, async ({ stream, lastId }) => {
+      const remembered = this.remembered.get(keyOf(stream, fold)) as StreamState<S> | undefined;
+      const found = remembered !== undefined && remembered.last.id === lastId ? remembered : await this.read(stream, fold);
+      return found === undefined ? [] : [[stream, found.state] as const];
+    });
+    return new Map(entries.flat());
   }
 
   /** Undefined when the stream does not hold the last fact of `known`, or no fact that is wanted. */

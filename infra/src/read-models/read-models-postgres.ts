@@ -121,6 +121,10 @@ export class PostgresReadModels {
     return (await this.readings.of([clusterId])).get(clusterId) ?? NEVER_WATCHED;
   }
 
+  readingsOfAll(clusterIds: readonly string[]): Promise<ReadonlyMap<string, ClusterReadings>> {
+    return this.readings.of(clusterIds);
+  }
+
   /**
    * By the cluster's id, a text that changes when its health does. Clusters that are watched and have been healthy for a minute are left out,
    * so that the answer stays small in a large fleet.

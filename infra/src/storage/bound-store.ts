@@ -86,6 +86,11 @@ export class BoundStore implements EventStore {
     return known && { ...known, last: placed(generation, known.last) };
   }
 
+  async readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
+    await this.confirm();
+    return this.adapter.readStates(prefix, fold);
+  }
+
   async readOperationBounds(operationId: string): Promise<RecordedFact[]> {
     const generation = await this.confirm();
     return (await this.adapter.readOperationBounds(operationId)).map((fact) => placed(generation, fact));

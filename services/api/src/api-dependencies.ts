@@ -128,6 +128,8 @@ export interface ReadModels {
   position(model?: ReadModelName): Promise<Position>;
   /** Returns the watcher's latest readings of a cluster's nodes. */
   readingsOf(clusterId: string): Promise<ClusterReadings>;
+  /** By the cluster's id. Omits those that were never watched. */
+  readingsOfAll(clusterIds: readonly string[]): Promise<ReadonlyMap<string, ClusterReadings>>;
   updatesOf(clusterId: string): Promise<UpdateReport[]>;
   checksOf(clusterId: string): Promise<CheckReport[]>;
   gaugesOf(clusterIds: readonly string[]): Promise<(Pick<CheckReport, 'scope' | 'name' | 'gauges'> & { clusterId: string })[]>;

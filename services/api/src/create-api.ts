@@ -46,6 +46,7 @@ import { ScheduleModule } from './schedule/schedule.module.js';
 import { Metrics, SystemModule } from './system/system.module.js';
 import { CodecModule } from './temporal/codec.module.js';
 import { TokensModule } from './tokens/tokens.module.js';
+import { WhatIfModule } from './what-if/what-if.module.js';
 import { MigrationsModule } from './migrations/migrations.module.js';
 
 /** Far above the largest valid body. */
@@ -219,6 +220,7 @@ class ApiModule {
         ComparisonsModule,
         CloudAccountsModule,
         ControlPlaneModule,
+        WhatIfModule,
         ...[ClustersModule, OperationsModule, BackupsModule, MigrationsModule, HostsModule, MachinesModule, CatalogueModule, FactsModule, TokensModule, CodecModule, SystemModule],
       ],
       controllers: [...more],

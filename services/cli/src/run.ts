@@ -108,6 +108,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['standbys'], load: async () => (await import('./standbys/index.js')).addStandbyCommands },
   { words: ['backups'], load: async () => (await import('./backups/index.js')).addBackupCommands },
   { words: ['alerts'], load: async () => (await import('./alerts/index.js')).addAlertCommands },
+  { words: ['what-if'], load: async () => single((await import('./what-if/index.js')).whatIfCommand) },
   { words: ['costs'], load: async () => (await import('./costs/index.js')).addCostCommands },
   { words: ['accounts'], load: async () => (await import('./accounts/index.js')).addAccountCommands },
   { words: ['selftest'], load: async () => single((await import('./selftest/index.js')).selftestCommand) },

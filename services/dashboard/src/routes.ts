@@ -1,4 +1,4 @@
-import { IconArchive, IconBell, IconChecks, IconCloud, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconUsers, type Icon } from '@tabler/icons-react';
+import { IconArchive, IconBell, IconChecks, IconCloud, IconDatabase, IconHistory, IconListCheck, IconDevices, IconKey, IconServer, IconShieldQuestion, IconUsers, type Icon } from '@tabler/icons-react';
 import type { ReactNode } from 'react';
 
 export interface Screen {
@@ -40,6 +40,11 @@ export const PAGES: readonly PageRoute[] = [
   // Pages of the audit trail and of approvals.
   { path: '/approvals', load: async () => (await import('./audit/approvals.page.js')).ApprovalsPage, navigation: { label: 'Approvals', icon: IconChecks, section: 'Operate', permission: 'proposal.read' } },
   { path: '/approvals/$proposal', load: async () => (await import('./audit/approvals.page.js')).ProposalPage },
+  {
+    path: '/what-if',
+    load: async () => (await import('./fleet/what-if.page.js')).WhatIfPage,
+    navigation: { label: 'What if', icon: IconShieldQuestion, section: 'Operate', permission: 'backup.read' },
+  },
   {
     path: '/backup-defaults',
     load: async () => (await import('./backups/defaults.page.js')).BackupDefaultsPage,

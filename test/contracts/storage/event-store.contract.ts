@@ -240,6 +240,15 @@ export const eventStoreContract = (name: string, make: () => Promise<EventStoreH
       expect(await store.listStreams(prefix)).toEqual(['a', 'a-1', 'b', 'ä'].map((name) => `${prefix}${name}`));
     });
 
+    it('gives the present states of all streams with a prefix, also of those that have grown since the last call', async () => {
+      const prefix = `states-${randomUUID()}-`;
+      const fold: StateFold<string> = { name: 'types', shape: 1, initial: '', evolve: (state, { type }) => state + type };
+      for (const name of ['a', 'b']) await store.append(`${prefix}${name}`, 'no-stream', [fact('A')]);
+      expect(Object.fromEntries(await store.readStates(prefix, fold))).toEqual({ [`${prefix}a`]: 'A', [`${prefix}b`]: 'A' });
+      for (const name of ['b', 'c']) await store.append(`${prefix}${name}`, 'any', [fact('B')]);
+      expect(Object.fromEntries(await store.readStates(prefix, fold))).toEqual({ [`${prefix}a`]: 'A', [`${prefix}b`]: 'AB', [`${prefix}c`]: 'B' });
+    });
+
     it('says how far a reader has come who wants none of what there is', async () => {
       const after = await placeOfNow(store);
       const wanted = await store.append(newStream(), 'no-stream', [fact('Wanted')]);

@@ -2,6 +2,7 @@ import { expect } from '@jest/globals';
 import { addressPlaceOf, holderOf, replicasOf, type ClusterNode, type ExistingCluster } from '@holdfast/domain';
 import { connectedTo } from '../../peers/deployed-peers.js';
 import { subjectOf } from '../../peers/subjects.js';
+import { run } from '../../support/backups.js';
 import { holdsSoon } from '../../support/holds-soon.js';
 import { allows, hasOnePrimary, hasReplicas, isOnServers, isPostgresql, isSql, type Chapter } from '../chapter.js';
 import type { Life } from '../life.js';
@@ -17,6 +18,7 @@ export const LOSSES: readonly Chapter[] = [
       // Among equals, the first replica would take over.
       const [shunned, ...others] = hasOnePrimary(life.journey) ? replicasOf(await life.cluster()) : [];
       if (others.length > 0) await life.operator.run('set-priority', { to: 'never' }, { node: shunned.name });
+      if (hasOnePrimary(life.journey)) await expectPause(life, old);
       const written = await life.application.nextWrite();
       // Valkey and Redis acknowledge a write before a replica has it.
       const boot = await (isSql(life.journey) ? life.site.crash(old) : life.withoutWriters(() => life.site.crash(old)));
@@ -45,6 +47,7 @@ export const LOSSES: readonly Chapter[] = [
       const [holder, addressOn] = [await life.replica(), addressPlaceOf(await life.cluster())];
       if (holderOf(await life.cluster())?.id !== holder.id) await life.operator.run('move-endpoint', { to: holder.name });
       await life.settle();
+      await expectPause(life, holder);
       const boot = await life.site.crash(holder);
       await heals(life, (cluster) => expect(holderOf(cluster)?.id).not.toBe(holder.id));
       await boot();
@@ -69,6 +72,10 @@ export const LOSSES: readonly Chapter[] = [
     },
   },
 ];
+
+/** What `heals` then shows is what was foreseen. */
+const expectPause = async ({ stack }: Life, { name }: ClusterNode): Promise<void> =>
+  expect(await run(stack, `what-if server ${name}`)).toMatch(new RegExp(`${NAME}: writes pause for about \\d+ s; .*; needs nobody`));
 
 /** Without any command, the cluster becomes as expected and takes writes again. */
 const heals = async (life: Life, expectation: (cluster: ExistingCluster) => void): Promise<void> => {

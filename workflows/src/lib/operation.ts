@@ -226,6 +226,8 @@ export interface RunbookSummary {
   readonly setsAside?: readonly ClusterNode[];
   /** For each node that it makes, the destroyed node whose host that gets. */
   readonly borrows?: readonly ClusterNode[];
+  /** What else it changes that decides which losses the cluster survives. */
+  readonly becomes?: Partial<ClusterShape>;
   /** A sentence for the refusal `not-enough-machines`. */
   readonly ifTooFewMachines?: string;
   readonly makesEndpoint?: true;

@@ -14,6 +14,7 @@ import {
   type OperationRequest,
   type PlannedStep,
   type PlanReview,
+  type Redesign,
   type Refusal,
   type Warning,
 } from '@holdfast/domain';
@@ -23,11 +24,11 @@ import { upgradeRefusal } from './during-upgrade.js';
 import { cloudFieldFault, withCosts } from './plan-costs.js';
 import { standbyRefusal, standbyWarnings } from './with-standbys.js';
 import { planHosts } from './plan-hosts.js';
-import { asDanger, reviewOf, sentenceOf } from './plan-review.js';
+import { asDanger, redesignOf, reviewOf, sentenceOf } from './plan-review.js';
 
 /** What an operation would do, or why it cannot be done now. */
 export type PlanResult =
-  | { readonly planned: true; readonly plan: OperationPlan; readonly review: PlanReview }
+  | { readonly planned: true; readonly plan: OperationPlan; readonly review: PlanReview; readonly redesign?: Redesign | undefined }
   | { readonly planned: false; readonly refusal: Refusal };
 
 /** Makes the plan of an operation on the cluster as it is now. Takes no lock and changes nothing. */
@@ -51,7 +52,7 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   const warnings = [...marked, ...standbyWarnings(operation.name, given.cluster).map(asDanger), ...hosts.warnings];
   const onHosts = hosts.addTo(planOf(operation, steps.map((step) => step.planned), { ...summary, warnings }));
   const plan = withCosts(onHosts, given.cluster, request.input, summary);
-  return { planned: true, plan, review: reviewOf(operation, given, { ...summary, warnings }, plan) };
+  return { planned: true, plan, review: reviewOf(operation, given, { ...summary, warnings }, plan), redesign: redesignOf(given.cluster, summary) };
 };
 
 const withAlternative = (refusal: Refusal, { ifTooFewMachines }: RunbookSummary): Refusal =>

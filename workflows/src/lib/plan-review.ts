@@ -1,5 +1,5 @@
 // What people read of a plan. The plan itself is hashed and compared, so its sentences stay as they are, and their weight is kept beside them.
-import { makesCluster, type OperationPlan, type PlanReview, type ValueChange, type Warning } from '@holdfast/domain';
+import { makesCluster, type ClusterShape, type OperationPlan, type PlanReview, type Redesign, type ValueChange, type Warning } from '@holdfast/domain';
 import type { Given, Operation, RunbookSummary } from './operation.js';
 
 /** Sorts a plan's warnings into dangers and notes, and lists the values that it changes. @param summary with the runbook's marked warnings */
@@ -22,6 +22,16 @@ const nodeCount = ({ cluster: { nodes } }: Given, { makes = [], destroys = [], s
   const after = new Set([...nodes, ...makes].map(({ id }) => id));
   for (const { id } of [...destroys, ...setsAside]) after.delete(id);
   return after.size === 0 ? [] : [{ name: 'nodes', from: String(nodes.length), to: String(after.size) }];
+};
+
+/** Undefined if the operation leaves the cluster's design as it is, ends the cluster, or builds a second set of nodes beside the first. */
+export const redesignOf = (before: ClusterShape, { makes = [], destroys = [], setsAside = [], becomes }: RunbookSummary): Redesign | undefined => {
+  const gone = [...destroys, ...setsAside].map(({ id }) => id);
+  const staying = before.nodes.filter(({ id }) => !gone.includes(id) && makes.every((node) => node.id !== id));
+  const nodes = [...staying, ...makes];
+  const isSecondSet = nodes.filter(({ role }) => role === 'primary').length > 1;
+  if (isSecondSet || nodes.length === 0 || (makes.length + gone.length === 0 && becomes === undefined)) return undefined;
+  return { before, after: { ...before, nodes, ...becomes } };
 };
 
 export const sentenceOf = (warning: Warning): string => (typeof warning === 'string' ? warning : 'danger' in warning ? warning.danger : warning.omitted);

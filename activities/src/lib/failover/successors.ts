@@ -10,13 +10,15 @@ import {
   primaryOf,
   PROMOTION_LAG_BYTES_MAX,
   replicasBehind,
-  SYNC_REPLICAS_REQUIRED,
+  SLOW_ANSWER_MS,
   whyLossNeedsConsent,
+  whyNoSuccessor,
   type ClusterNode,
   type EngineCredentials,
   type EngineNode,
   type FailoverCandidate,
   type FailoverFindings,
+  type FoundReplicas,
   type NodeHealth,
   type NodeReading,
 } from '@holdfast/domain';
@@ -30,8 +32,6 @@ import { strayBesideSilent } from './stray-primary.js';
 import { ConditionNotMet, presentable, problemOf } from '../calls/failures.js';
 import { isGone, memberOf, type OpenCluster, type ClusterAccess } from '../cluster/cluster-access.js';
 
-/** Time to wait for a slow replica, which may be the most advanced one. */
-const SLOW_ANSWER_MS = 15_000;
 const SLOW_ANSWER_INTERVAL_MS = 500;
 /** The holder of the address is promoted only if it is this much nearer to the end: apart from the primary, it survives the next failover. */
 const HOLDER_BYTES = 16 * 1024 ** 2;
@@ -114,12 +114,7 @@ export const successorsOf = async (
     const witnesses = answering.filter((each) => !fit.includes(each) && each.health.role === 'replica' && confirmsCommits(open.cluster));
     const silentIds = replicaIds.filter((id) => !answering.some(({ node }) => node.machine.id === id));
     const problem =
-      whyNoSuccessor(
-        open,
-        primaryId,
-        { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id).name) },
-        allowed,
-      ) ??
+      noSuccessor(open, primaryId, { answering: answering.length, fit: fit.length, silent: silentIds.map((id) => memberOf(open.cluster, id)) }, allowed) ??
       strayBesideSilent(open, readings, fit, allowed) ??
       unconfirmedLoss(open, readings, fit, allowed) ??
       (allowed.dataLoss ? undefined : await forgottenCommits(open, answering, credentials)) ??
@@ -246,36 +241,9 @@ const areGone = async ({ provider }: OpenCluster, nodeIds: readonly string[]): P
   return true;
 };
 
-interface Found {
-  readonly answering: number;
-  readonly fit: number;
-  readonly silent: readonly string[];
-}
-
-const whyNoSuccessor = (
-  { cluster }: OpenCluster,
-  primaryId: string,
-  { answering, fit, silent }: Found,
-  { dataLoss }: FailoverAllowances,
-): ConditionNotMet | undefined => {
-  const { name } = memberOf(cluster, primaryId);
-  const nobody = silent.length === 0 ? 'No node is a replica with complete data' : `None of ${silent.join(', ')} is reachable`;
-  if (answering === 0) return new ConditionNotMet('no-replica-answers', `${nobody}: no replica can take over from ${name}.`, name, true);
-  if (fit === 0) {
-    const sentence =
-      `Every reachable replica stopped replicating before ${name} was lost, had not finished rejoining, or was found to differ by a resync. ` +
-      `Bring ${[name, ...silent].join(' or ')} back, or accept the loss (--allow-data-loss).`;
-    return new ConditionNotMet('data-at-risk', sentence, name, true);
-  }
-  // Each commit is on SYNC_REPLICAS_REQUIRED replicas. If fewer than that are unreachable, a reachable replica has it.
-  const missed = silent.filter((each) => memberOf(cluster, each).quorum !== 'excluded');
-  if (!confirmsCommits(cluster) || missed.length < SYNC_REPLICAS_REQUIRED || dataLoss) return undefined;
-  return new ConditionNotMet(
-    'data-at-risk',
-    `The last commits may exist only on ${missed.join(' or ')}, which is unreachable. Bring it back, or accept the loss (--allow-data-loss).`,
-    missed[0],
-    true,
-  );
+const noSuccessor = ({ cluster }: OpenCluster, primaryId: string, found: FoundReplicas, { dataLoss }: FailoverAllowances): ConditionNotMet | undefined => {
+  const why = whyNoSuccessor(cluster, memberOf(cluster, primaryId), found, dataLoss);
+  return why && new ConditionNotMet(why.code, why.detail, why.node, true);
 };
 
 /** One that is already promoted counts whatever its priority, since clients may have written there. */

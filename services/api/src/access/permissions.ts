@@ -14,6 +14,9 @@ export const PERMISSIONS = {
   'GET /v1/clusters': 'cluster.read',
   /** Lag needs `cluster.metrics`, and the last backup `backup.read`. */
   'GET /v1/cluster-figures': 'cluster.read',
+  /** They name repositories, and what those can restore. */
+  'GET /v1/what-if': 'backup.read',
+  'GET /v1/single-points': 'backup.read',
   'GET /v1/clusters/{cluster}': 'cluster.read',
   'POST /v1/plans': 'cluster.plan',
   'POST /v1/clusters/{cluster}/plans': 'cluster.plan',

@@ -3,6 +3,7 @@ import {
   operationIdOf, portsOfNode, PROPOSALS_FOLD, proposalsStream, scopeOfAddition, scopeOfBorrowing, VersionConflict, withoutPriceDate, type Cluster,
   type ClusterEvent, type DeployClusterInput, type EventStore, type ExpectedVersion, type OperationContext, type OperationPlan, type OperationRequest,
   needsSecondPerson, type ClusterReadings, type OperatorVerb, type RecordedFact, type Secrets, type SupplyScope, type BackupSubject,
+  type Redesign,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
 import { digestOf } from '@holdfast/infra/digest';
@@ -68,6 +69,7 @@ export interface PlannedOperation {
   readonly plan: OperationPlan;
   readonly planHash: string;
   readonly needs: NeededPermission | undefined;
+  readonly redesign?: Redesign | undefined;
 }
 
 /** The id or name of the cluster in a request's route, or a state that it is projected to have. */
@@ -106,7 +108,7 @@ export class OperationPlanner {
     const planned = planOperation(cluster, request, { ...place.context, ...(caller === undefined ? {} : { caller }) });
     if (!planned.planned) throw refused(planned.refusal);
     const plan = withSubjects({ ...request, plan: { ...planned.plan, ...planned.review }, cluster: clusterToPlan(cluster, request, place.context) });
-    return { cluster, request, ...place, plan, planHash: digestOf(withoutPriceDate(planned.plan)), needs };
+    return { cluster, request, ...place, plan, planHash: digestOf(withoutPriceDate(planned.plan)), needs, redesign: planned.redesign };
   }
 
   /** Completes a request from the backups of the cluster that it names. A restore then acts on another cluster: the one that it makes. */

@@ -28,6 +28,7 @@ import { OperationAcceptance, OperationAnswers, OperationPlanner } from './accep
 import { acceptedOperation, type AcceptedOperation } from './accepted-answer.js';
 import { withEndpointChecks } from './checked-planner.js';
 import { RehearsalController } from './rehearsal.controller.js';
+import { withSinglePoints } from '../what-if/single-point-planner.js';
 import { withSuperuserScope } from './superuser-planner.js';
 import { OperationReader, reportFailover, viewOperation } from './view-operation.js';
 import { bodyOf, confirmedQuery, pascalCase, planOrderOf, requestOf, splitSecrets, type RequestBody } from './operation-request.js';
@@ -266,7 +267,7 @@ class PlansController {
       inject: [Offers, ClusterLocator, API_DEPENDENCIES],
       useFactory: (offers: Offers, locator: ClusterLocator, ports: ApiDependencies) => {
         const WithinPolicies = withPolicies(ports.backsUpByDefault === true ? PatientPlanner : OperationPlanner, ports.store);
-        const Planner = withMonthlyLimit(withEndpointChecks(withSuperuserScope(WithinPolicies, ports), ports), ports.store);
+        const Planner = withSinglePoints(withMonthlyLimit(withEndpointChecks(withSuperuserScope(WithinPolicies, ports), ports), ports.store), ports.store);
         const measured = withMachineSizes.bind(undefined, new NodeGateway(ports, locator));
         const orders = new CloudOrders(ports, offers, locator);
         return new Planner(offers, locator, (project, request) => withDefaultBackups(ports, project, request), measured, orders, (id) => ports.readModels.readingsOf(id));

@@ -4,7 +4,7 @@ import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
 import { API_DEPENDENCIES, type ApiDependencies } from '../api-dependencies.js';
 import { Answers } from '../http/requests.js';
-import { clustersIn } from '../operations/endpoint-checks.js';
+import { readFleet } from '../what-if/read-fleet.js';
 
 const member = z.object({
   name: z.string(),
@@ -41,13 +41,14 @@ class ControlPlaneController {
   @Get()
   @Answers(200, 'Shows the servers that run Holdfast, and whether the loss of any one server would be survived.', controlPlaneView)
   async show(): Promise<z.infer<typeof controlPlaneView>> {
-    const { controlPlane, store, readModels } = this.dependencies;
+    const { controlPlane } = this.dependencies;
     if (controlPlane === undefined) return { members: [], risks: [] };
-    const [members, now] = await Promise.all([controlPlane.look(), store.now()]);
+    const members = await controlPlane.look();
+    const fleet = await readFleet(this.dependencies, members, undefined);
     const risks: z.infer<typeof risk>[] = risksOfMembers(members).map((found) => ({ subject: CONTROL_PLANE.name, ...found }));
-    for await (const cluster of clustersIn(store)) {
-      const about = { subject: cluster.name, project: projectOfCluster(cluster) };
-      risks.push(...risksOfCluster(cluster, await readModels.readingsOf(cluster.id), now).map((found) => ({ ...about, ...found })));
+    for (const placed of fleet.clusters.values()) {
+      const about = { subject: placed.cluster.name, project: projectOfCluster(placed.cluster) };
+      risks.push(...risksOfCluster(fleet, placed).map((found) => ({ ...about, ...found })));
     }
     const shown = members.map(({ machine: _, isBeingChanged: __, ...member }) => member);
     return { members: shown, survivesAnyLoss: risks.every(({ severity }) => severity !== 'outage'), risks };

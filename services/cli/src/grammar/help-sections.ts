@@ -17,6 +17,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     dump: 'Write an SQL dump to standard output',
     operations: 'Follow operations, and resolve stuck ones',
     alerts: 'See alerts, and set their rules and channels',
+    'what-if': 'Foresee what the loss of a server or zone would mean',
   },
   'Getting started': {
     demo: 'Run a 3-node PostgreSQL cluster and a switchover',

@@ -103,6 +103,23 @@ const listBackups = tool({
   },
 });
 
+const whatIf = tool({
+  name: 'what_if',
+  description:
+    'Says what a loss would mean for each cluster: whether writes stop and for how long, what data is lost, and whether a person is needed. ' +
+    'Without `kind`, lists the single points of failure.',
+  input: z.strictObject({
+    kind: z.enum(['server', 'zone', 'computer', 'repository', 'holdfast']).optional(),
+    name: z.string().max(1_000).optional().describe('A node’s name or a host’s address, a zone, or a repository’s URL. None for `holdfast`.'),
+    ...PAGE,
+  }),
+  run: async ({ api }, { kind, name, ...page }) => {
+    const losses = kind === undefined ? (await api.GET('/v1/single-points')).items : [await api.GET('/v1/what-if', { params: { query: { kind, name } } })];
+    const rows = losses.flatMap(({ clusters, ...loss }) => clusters.map((forecast) => ({ loss, ...forecast })));
+    return pageOf(rows, page, (items) => ({ items }));
+  },
+});
+
 const getCosts = tool({
   name: 'get_costs',
   description: 'Shows what the clusters on clouds cost, with sums and monthly limits by currency. Amounts are in millionths of the currency.',
@@ -151,4 +168,4 @@ const getCatalogue = tool({
   },
 });
 
-export const CLUSTER_TOOLS: readonly Tool[] = [listClusters, getCluster, getMetrics, listAlerts, listFindings, listBackups, getCosts, getCatalogue];
+export const CLUSTER_TOOLS: readonly Tool[] = [listClusters, getCluster, getMetrics, listAlerts, listFindings, listBackups, whatIf, getCosts, getCatalogue];

@@ -87,7 +87,7 @@ export const replaceNodes = (given: Given, resizes: readonly NodeResize[]): Part
   }
   parts.finish();
   const summary = {
-    ...{ makes, destroys, nodesTouched: [...before.nodes, ...makes] },
+    ...{ makes, destroys, nodesTouched: [...before.nodes, ...makes], becomes: { nodes: cluster.nodes } },
     writePauseMs: agreesOnCommits ? (traitsOf(before.engine).groupChangePauseMs ?? 0) * (makes.length + destroys.length) : switched?.writePauseMs,
     dataAtRisk: switched?.dataAtRisk ?? 'Nothing: an old node is destroyed only after its successor has caught up.',
     warnings: [

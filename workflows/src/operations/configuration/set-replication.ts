@@ -37,6 +37,7 @@ export const setReplication = operation({
   changes: ({ cluster, input }) => [{ name: 'replication', from: cluster.replication, to: input.to }],
   runbook: (given) => ({
     nodesTouched: given.cluster.nodes,
+    becomes: { replication: given.input.to },
     ...(given.input.to === 'sync' ? makeSynchronous(given) : makeAsynchronous(given)),
     undo: given.input.to === given.cluster.replication ? 'There is nothing to undo.' : `Run it again with --to ${given.cluster.replication}.`,
   }),

@@ -45,7 +45,14 @@ export const setPriority = operation({
       normal: false as const,
       never: isPrimary ? `${node.name} stays the primary until you promote another node.` : isLast && { danger: 'No replica will be left that can take over.' },
     }[to];
-    return { nodesTouched: [node], dataAtRisk: 'Nothing.', warnings: warnings === false ? [] : [warnings], undo: 'Set the former priority again.' };
+    const { priority: _, ...unranked } = node;
+    return {
+      nodesTouched: [node],
+      becomes: { nodes: cluster.nodes.map((each) => (each.id === node.id ? { ...unranked, ...inheritedPriority({ priority: to }) } : each)) },
+      dataAtRisk: 'Nothing.',
+      warnings: warnings === false ? [] : [warnings],
+      undo: 'Set the former priority again.',
+    };
   },
 });
 

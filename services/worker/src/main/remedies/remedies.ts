@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { ClusterLedger, deterministicUuid } from '@holdfast/activities';
 import {
   acceptanceFacts, ADDITION, byTopology, HOUR_MS, SHOWN_LOGINS, CLUSTER_FOLD, clusterStream, decideOperation, decideSettings, failoverTrigger,
-  DISK_FAILOVER_INTERVAL_MS, isNodeOwed, maintenanceOf,
+  DISK_FAILOVER_INTERVAL_MS, isAtFailoverLimit, isNodeOwed, maintenanceOf,
   healthWithoutAdvice, healthStream, loginsToRetire, lostEndpoint, neededFailover, neededRepair, neededReplacement, needsCertificates,
   holderOf, neededPeerReplacement, needsEndpointMoved, needsEndpointTidied, needsSecondGrantor, lostGrantor, operationIdOf, primaryOf,
   neededQuorumChange, PASSWORD_ROTATION, unfinishedRotationId, needsPublicCertificate, waitsForAdmission, isUnfenced, needsStandbyRepair,
@@ -232,15 +232,6 @@ export class Remedies {
     return accepted !== undefined && accepted.meta.actor !== ACTOR && lost !== undefined && Date.parse(accepted.at) >= Date.parse(lost.data.since);
   }
 
-  /** Uses the event store's clock, which dated the facts. This worker's clock may be wrong. */
-  private async failoversWithinHour({ operations, autoFailoverSince = '' }: ExistingCluster): Promise<number> {
-    const now = await this.parts.store.now();
-    const all = Object.values(operations);
-    const failovers = all.slice(1 + all.findIndex(({ id }) => id === autoFailoverSince)).filter(({ kind, outcome }) => kind === failOverCluster.name && outcome === 'succeeded');
-    const accepted = await Promise.all(failovers.map(async ({ id }) => (await this.parts.store.readOperationBounds(id))[0]));
-    return accepted.filter((fact) => fact?.meta.actor === ACTOR && now.getTime() - Date.parse(fact.at) < HOUR_MS).length;
-  }
-
   private neededFailover(cluster: ExistingCluster, readings: readonly NodeReading[], now: Date): object | undefined {
     const isHeld = now.getTime() < this.noDiskFailoverUntil && failoverTrigger(cluster, readings).rule === 'disk-full';
     return isHeld ? undefined : ofEngine(neededFailover)(cluster, readings, now);
@@ -269,7 +260,7 @@ export class Remedies {
   /** Switches a remedy off that was needed too often. Shards choose their primaries themselves, as often as they must. */
   private async isLeftToPeople(cluster: ExistingCluster, kind: string, evidence: string): Promise<boolean> {
     const isLimited = kind === failOverCluster.name && topologyOf(cluster).failoverBy !== 'servers';
-    if (isLimited && (await this.failoversWithinHour(cluster)) >= cluster.failoversPerHour) {
+    if (isLimited && (await isAtFailoverLimit(this.parts.store, cluster))) {
       await this.switchOff(cluster.id, { autoFailover: false }, `${cluster.failoversPerHour} failovers within an hour did not help. ${evidence}`);
       return true;
     }

@@ -266,7 +266,7 @@ export const withSurplus = <S extends Summary>(cluster: ClusterShape, rest: 'fol
     ...keptDataWarnings(surplus),
   ];
   const writePauseMs = (summary.writePauseMs ?? 0) + (moves ? MOVE_PAUSE_MS : 0);
-  return { ...summary, writePauseMs, destroys: surplus, warnings: [...warnings, ...(summary.warnings ?? [])] };
+  return { ...summary, writePauseMs, destroys: surplus, becomes: { nodes: serving }, warnings: [...warnings, ...(summary.warnings ?? [])] };
 };
 
 /** Adds what `borrowServers` means. @param ending the command that destroys the standby nodes */
