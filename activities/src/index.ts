@@ -2,7 +2,7 @@ import type { CertificateIssuer, ControlPlaneMembers } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
   ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
-  StandbyActivities,
+  DrillActivities, StandbyActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupCopying } from './backup-copy.activities.js';
@@ -20,6 +20,7 @@ import { KeyRotation } from './key.activities.js';
 import { CloudActivitiesOnProviders } from './cloud.activities.js';
 import { ConversionActivitiesOnProviders } from './conversion.activities.js';
 import { CredentialActivities } from './credential.activities.js';
+import { DrillActivitiesOnWatcher } from './drill.activities.js';
 import { AccessActivities, EndpointActivitiesOnDriver } from './endpoint.activities.js';
 import { ExtensionActivitiesOnDriver } from './extension.activities.js';
 import { GroupActivitiesOnDriver } from './group.activities.js';
@@ -85,7 +86,7 @@ export { observeMigration } from './migration.activities.js';
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & ChainJournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities &
   GroupActivities & PeersActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities &
-  StandbyActivities;
+  StandbyActivities & DrillActivities;
 
 export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationPorts, 'migrations' | 'whyNotSource'> {
   readonly certificates: CertificateIssuer;
@@ -128,6 +129,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<MigrationActivities>(new MigrationActivitiesOnDriver(clusters, ports, endpoint)),
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
+    ...methodsOf<DrillActivities>(new DrillActivitiesOnWatcher(ledger, watches)),
     ...methodsOf<Pick<StandbyActivities, keyof FollowingActivities>>(following),
     ...methodsOf<Pick<StandbyActivities, keyof SiteSwitchActivities>>(new SiteSwitchActivities(clusters, watches, following)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters, watches)),

@@ -551,6 +551,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/availability": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Reports when writes were unavailable in a period, and its restores and drills, each with its events. */
+        get: operations["availability.show"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/backup-repository": {
         parameters: {
             query?: never;
@@ -1008,6 +1025,57 @@ export interface paths {
         get: operations["comparisons.export"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/drills/failover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Stops the primary and fails over while a probe writes, and records for how long writes were unavailable. No acknowledged write is lost. */
+        post: operations["drillfailover.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/drills/restore": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Restores a backup and its log in a sandbox, checks it, and records how long that took. Clients are not affected. */
+        post: operations["drillrestore.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/drills/switchover": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Switches over to a replica while a probe writes, and records for how long writes paused. No acknowledged write is lost. */
+        post: operations["drillswitchover.request"];
         delete?: never;
         options?: never;
         head?: never;
@@ -3865,6 +3933,76 @@ export interface components {
             items: components["schemas"]["AuditEntry"][];
             nextCursor?: string;
         };
+        AvailabilityReport: {
+            /** @description The share of the period in which clients could write, from 0 to 1. Absent for an empty period. */
+            availability?: number;
+            cluster: {
+                id: string;
+                name: string;
+            };
+            drills: {
+                /** Format: date-time */
+                at: string;
+                /** @enum {string} */
+                drill: "switchover" | "failover" | "restore";
+                durationMs?: number;
+                readonly events: components["schemas"]["EventReference"][];
+                /**
+                 * @description The allowlist kept the probe from the endpoint, so it wrote to the primary.
+                 * @enum {boolean}
+                 */
+                isDirect?: true;
+                operationId: string;
+                /** @enum {string} */
+                outcome: "succeeded" | "failed" | "cancelled" | "undone";
+                problem?: string;
+            }[];
+            failedRestores: number;
+            /** @description Whether a list has only its newest 10000 rows. The totals cover all. */
+            isTruncated: boolean;
+            outages: {
+                cause: string;
+                durationMs: number;
+                readonly events: components["schemas"]["EventReference"][];
+                /** Format: date-time */
+                from: string;
+                isPlanned: boolean;
+                readonly operationIds: string[];
+                /**
+                 * @description A drill’s `probe`, an operation’s `steps` that pause writes, or the recorded `state` of the nodes.
+                 * @enum {string}
+                 */
+                source: "probe" | "steps" | "state";
+                /** Format: date-time */
+                to: string;
+            }[];
+            /** @description How long requested and scheduled operations kept clients from writing, including stops. */
+            plannedMs: number;
+            provenRestores: number;
+            restores: {
+                /** Format: date-time */
+                at: string;
+                backupId: string;
+                durationMs: number;
+                readonly events: components["schemas"]["EventReference"][];
+                fromSecond: boolean;
+                operationId: string;
+                /** @enum {string} */
+                outcome: "proven" | "failed" | "damaged";
+            }[];
+            /**
+             * Format: date-time
+             * @description No earlier than the deployment.
+             */
+            since: string;
+            /** @description How long faults kept clients from writing. */
+            unplannedMs: number;
+            /**
+             * Format: date-time
+             * @description No later than now, or than the deletion.
+             */
+            until: string;
+        };
         Backup: {
             /**
              * Format: date-time
@@ -4596,6 +4734,12 @@ export interface components {
             deleteAt?: string;
             /** @description Only on clouds: each node’s disk grows automatically up to this size; 0: never. */
             diskLimitBytes?: number;
+            /** @description The last measurement of each kind of drill. */
+            drills?: {
+                failover?: components["schemas"]["MeasuredDrill"];
+                restore?: components["schemas"]["MeasuredDrill"];
+                switchover?: components["schemas"]["MeasuredDrill"];
+            };
             encoding?: string;
             /** @description Absent for shards and peers: see seeds. */
             endpoint?: components["schemas"]["Endpoint"];
@@ -5032,6 +5176,10 @@ export interface components {
                 autoUpdate?: boolean | string;
                 /** @description Such as `sunday`. A new window needs a day and a time. */
                 day?: string;
+                /** @description The drills that run every `drillWeeks`. Default: none. */
+                drills?: string[];
+                /** @description Default: 4. */
+                drillWeeks?: number | string;
                 /** @description Default: `2h`. */
                 length?: number | string | false;
                 /** @description Default: 1. */
@@ -5801,6 +5949,26 @@ export interface components {
             input?: Record<string, never>;
             /** @enum {string} */
             operation: "rotate-backup-key";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "drill-switchover";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "drill-failover";
+        } | {
+            input?: {
+                /** @description The backup’s id. Default: the latest backup. */
+                backup?: string;
+                /**
+                 * @description Verify its copy in the second repository.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
+            };
+            /** @enum {string} */
+            operation: "drill-restore";
         } | {
             input?: {
                 /** @description Clouds: the name of the cloud account. Needed if the project has several for the provider. */
@@ -7709,6 +7877,37 @@ export interface components {
             /** @description The reason, recorded in the events. */
             reason?: string;
         };
+        DrillFailoverBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        DrillRestoreBody: {
+            /** @description The backup’s id. Default: the latest backup. */
+            backup?: string;
+            /**
+             * @description Verify its copy in the second repository.
+             * @enum {boolean}
+             */
+            fromSecond?: true;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        DrillSwitchoverBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         DropCdcSlotBody: {
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
@@ -7939,6 +8138,14 @@ export interface components {
                     [key: string]: string;
                 };
             }[];
+        };
+        EventReference: {
+            /** Format: date-time */
+            at: string;
+            id: string;
+            stream: string;
+            type: string;
+            version: number;
         };
         ExpiryBody: {
             /** @description From now. */
@@ -8582,9 +8789,17 @@ export interface components {
             autoUpdate: "off" | "on" | "with-downtime";
             /** @enum {string} */
             day: "sunday" | "monday" | "tuesday" | "wednesday" | "thursday" | "friday" | "saturday";
+            drills: ("switchover" | "failover" | "restore")[];
+            /** @description The weeks between two recurring drills of one kind. */
+            drillWeeks: number;
             /** Format: date-time */
             endsAt: string;
             lengthMs: number;
+            /**
+             * Format: date-time
+             * @description When the window of the next recurring drill opens.
+             */
+            nextDrillAt?: string;
             /**
              * Format: date-time
              * @description When the window of the next recurring reboot opens.
@@ -8601,6 +8816,13 @@ export interface components {
             timeZone: string;
             /** @description The number of operations that wait for it. */
             waiting: number;
+        };
+        MeasuredDrill: {
+            /** Format: date-time */
+            at: string;
+            /** @description How long clients could not write, or how long the restore took. */
+            durationMs: number;
+            operationId: string;
         };
         Member: {
             actor: string;
@@ -8945,7 +9167,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "drill-switchover" | "drill-failover" | "drill-restore" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -10562,6 +10784,56 @@ export interface components {
             inWindow?: boolean;
             /** @enum {string} */
             operation: "rotate-backup-key";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "drill-switchover";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "drill-failover";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /** @description The backup’s id. Default: the latest backup. */
+                backup?: string;
+                /**
+                 * @description Verify its copy in the second repository.
+                 * @enum {boolean}
+                 */
+                fromSecond?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "drill-restore";
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
             /** @description The reason, recorded in the events. */
@@ -12521,7 +12793,7 @@ export interface components {
             kind: string;
             node?: string;
             /** @enum {string} */
-            origin: "request" | "auto-update" | "auto-reboot" | "expiry";
+            origin: "request" | "auto-update" | "auto-reboot" | "auto-drill" | "expiry";
             reason?: string;
             /** Format: date-time */
             scheduledAt: string;
@@ -12917,7 +13189,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "drill.failover" | "drill.restore" | "drill.switchover" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -13208,6 +13480,10 @@ export interface components {
             autoUpdate?: "off" | "on" | "with-downtime";
             /** @enum {string} */
             day?: "sunday" | "monday" | "tuesday" | "wednesday" | "thursday" | "friday" | "saturday";
+            /** @description The drills that run every `drillWeeks`. Default: none. */
+            drills?: ("switchover" | "failover" | "restore")[];
+            /** @description Default: 4. */
+            drillWeeks?: number;
             /** @description Default: 2 hours. */
             lengthMs?: number;
             /** @description The reason, recorded in the events. */
@@ -14571,6 +14847,42 @@ export interface operations {
             };
         };
     };
+    "availability.show": {
+        parameters: {
+            query?: {
+                /** @description Default: 30 days before `until`. */
+                since?: string;
+                /** @description Exclusive. Default: now. */
+                until?: string;
+            };
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Reports when writes were unavailable in a period, and its restores and drills, each with its events. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AvailabilityReport"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "backups.configure": {
         parameters: {
             query?: never;
@@ -15750,6 +16062,129 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["ClusterExport"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "drillfailover.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DrillFailoverBody"];
+            };
+        };
+        responses: {
+            /** @description Stops the primary and fails over while a probe writes, and records for how long writes were unavailable. No acknowledged write is lost. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "drillrestore.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DrillRestoreBody"];
+            };
+        };
+        responses: {
+            /** @description Restores a backup and its log in a sandbox, checks it, and records how long that took. Clients are not affected. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "drillswitchover.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DrillSwitchoverBody"];
+            };
+        };
+        responses: {
+            /** @description Switches over to a replica while a probe writes, and records for how long writes paused. No acknowledged write is lost. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */

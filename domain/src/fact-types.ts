@@ -31,6 +31,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ AuditExported: true, AuditVerificationFailed: true, ProposalMade: true, ProposalApproved: true, ApprovalVoided: true, ProposalRejected: true, ProposalWithdrawn: true, FourEyesTurnedOn: true, FourEyesTurnedOff: true },
   ...{ PolicyTurnedOn: true, PolicyTurnedOff: true, ProposalUsed: true },
   UpgradePauseMeasured: true,
+  DrillCompleted: true,
   ...{ InstallationKeyRotated: true, InstallationKeysRetired: true },
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
   ...{ AuthorityAnnounced: true, AuthorityReplaced: true, PasswordRotationBegun: true, PasswordRotationFinished: true },

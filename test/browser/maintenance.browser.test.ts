@@ -79,6 +79,40 @@ it('shows what is pending, updates, and reboots all nodes', async () => {
   await agree(`Reboot ${nodes[0]!.name}.`, { kind: 'reboot-cluster' });
 });
 
+it('runs a drill, shows its time in the next plan and in the report, and lets drills recur', async () => {
+  const { clusterId, nodes } = await deploy('drilled');
+  const healthy = nodes.map(({ id }) => ({ nodeId: id, condition: 'healthy' as const, evidence: '', since: new Date().toISOString() }));
+  const readings = jest.spyOn(api.dependencies.readModels, 'readingsOf').mockResolvedValue({ nodes: healthy });
+  await open('drilled', 'drills');
+  await press('Drill a switchover');
+  await agree('Wait until a probe writes', { kind: 'drill-switchover' });
+  const gaps = [{ from: new Date(Date.now() - 250).toISOString(), to: new Date().toISOString() }];
+  const meta = { actor: 'token:admin', correlationId: (await lastAccepted(api)).operationId };
+  const data = { clusterId, drill: 'switchover', durationMs: 250, gaps };
+  await api.store.append(`cluster-${clusterId}`, 'any', [{ id: crypto.randomUUID(), type: 'DrillCompleted', schemaVersion: 1, data, meta }]);
+  await api.facts.succeeded(clusterId);
+  await page.goto('/clusters/drilled/drills');
+  await page.getByRole('row', { name: /25\d ms.*Planned.*A switchover drill paused writes/ }).waitFor();
+  await page.getByRole('row', { name: /250 ms.*Succeeded.*Switchover/ }).waitFor();
+  expect(await checkScreen(page, 'drills')).toEqual([]);
+  await press('Drill a switchover');
+  await dialog.getByText('a switchover paused writes for 0.25 s').waitFor();
+  await page.keyboard.press('Escape');
+  await page.getByRole('link', { name: 'Drill completed' }).first().click();
+  await page.getByText('A switchover drill of drilled measured 0.25 s').waitFor();
+  await page.goto('/clusters/drilled/drills?until=2020-01-01T00:00:00Z');
+  await page.getByText('The cluster was not deployed in this period.').waitFor();
+  await page.goto('/clusters/drilled/maintenance');
+  await press('Set window');
+  await dialog.getByLabel('Day').selectOption(WEEKDAYS[(new Date().getUTCDay() + 3) % 7]!);
+  await dialog.getByLabel('Failover').check();
+  await dialog.getByLabel('Weeks between drills').fill('13');
+  await save();
+  await page.getByText('then every 13 weeks').waitFor();
+  expect((await api.get('/clusters/drilled')).body.window).toMatchObject({ drills: ['failover'], drillWeeks: 13 });
+  readings.mockRestore();
+});
+
 it('sets a window, puts operations into it, and cancels one', async () => {
   await deploy('later');
   await open('later');

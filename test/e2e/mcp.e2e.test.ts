@@ -238,6 +238,7 @@ describe('an agent reads the reports of', () => {
     await run(stack, `backups configure ${cluster} local`);
     const backup = (await provenBackups(stack, cluster, 1)).items[0]?.id;
     expect(await agent.all('list_backups', { cluster })).toMatchObject([{ id: backup, proof: { outcome: 'proven' } }]);
+    expect(await agent.call('get_availability_report', { cluster, list: 'restores' })).toMatchObject({ restores: [{ backupId: backup, outcome: 'proven' }] });
 
     const path = `/clusters/${cluster}/upgrade/rehearsal`;
     await stack.succeeded(await stack.api.accepted('POST', path, { version: '18', backup, offline: true }), PATIENCE_MS);

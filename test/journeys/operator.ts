@@ -65,6 +65,11 @@ export class Operator {
     throw new OperationFailed(operation);
   }
 
+  /** Whether the worker was killed during the operation. */
+  wasInterrupted(operationId: string): boolean {
+    return this.kills.hasInterrupted(operationId);
+  }
+
   /** Returns the operation's id. */
   async begin(kind: string, input: object = {}, subject: Subject = {}): Promise<string> {
     this.tell(`  ${kind} ${Object.values(subject).join(' ')}`);

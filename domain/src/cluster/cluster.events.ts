@@ -2,6 +2,7 @@ import type { NextAuthority } from './authority.js';
 import type { AddressChange } from '../cloud/changed-addresses.js';
 import type { SqlChange } from './sql-objects.js';
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
+import type { DrillCompleted } from '../drill/drill.state.js';
 import type { FailoverFindings, FailoverTrigger } from '../health/node-reading.js';
 import type { MigrationEvent } from '../migration/migration.state.js';
 import type { OperationPlan, StepProblem } from '../operation/operation.state.js';
@@ -21,7 +22,7 @@ import type { ClientLogin, ShownLogin } from './logins.js';
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
 export type ClusterEvent =
   | (ClusterLifeEvent | ClusterNodeEvent | OperationBoundaryEvent)
-  | (MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | StandbyEvent);
+  | (MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | StandbyEvent | DrillCompleted);
 
 export type ClusterLifeEvent =
   | {

@@ -1,3 +1,4 @@
+import type { MeasuredDrills } from '../drill/drill.state.js';
 import type { ClusterMode, Replication } from '../catalogue/engine-traits.js';
 import type { TunedFor } from '../catalogue/tuning-spec.js';
 import type { DefaultBackups } from '../backup/backup-choice.js';
@@ -263,6 +264,7 @@ export interface ClusterShape extends ClusterSettings, PlacementRules {
   readonly standbys?: readonly LinkedStandby[];
   /** The last measurement of an offline upgrade to this version. `work` names the part that was timed; a rehearsal times all of it. */
   readonly measuredUpgrade?: { readonly version: string; readonly durationMs: number; readonly work?: string; readonly at: string };
+  readonly drills?: MeasuredDrills;
   /** In a stopped group: the member that has all transactions. */
   readonly lastStoppedId?: string;
   /** With the status `deleted`: these servers were handed to their owner, and still run. */

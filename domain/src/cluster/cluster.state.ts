@@ -1,4 +1,5 @@
 import { withChangedAddress } from '../cloud/changed-addresses.js';
+import { DRILL_OPERATIONS, withDrill } from '../drill/drill.state.js';
 import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
@@ -84,6 +85,7 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
     return evolveBoundary(withStarted(evolveRepairRequest(cluster, event), event.data.operationId, noteOf(event).at), event);
   }
   if (isBoundary(event)) return evolveBoundary(evolveRepairRequest(cluster, event), event);
+  if (event.type === 'DrillCompleted') return withDrill(cluster, event, { at: noteOf(event).at, operationId: String(event.meta?.correlationId) });
   if (isScheduleEvent(event)) return evolveSchedule(cluster, event, noteOf(event));
   if (isMigrationEvent(event)) return evolveMigrated(cluster, event, noteOf(event).at);
   if (isUpgradeEvent(event)) return evolveUpgrade(cluster, event, noteOf(event).at);
@@ -103,7 +105,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 23,
+  shape: 24,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };
@@ -212,7 +214,8 @@ const OPERATIONS_MAX = 20;
 export const KEY_ROTATION = 'rotate-backup-key';
 
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
-export const isBackupWork = (kind: string): boolean => [BACKUP, KEY_ROTATION, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection'].includes(kind);
+export const isBackupWork = (kind: string): boolean =>
+  [BACKUP, KEY_ROTATION, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection', DRILL_OPERATIONS.restore].includes(kind);
 
 /** A repair that fails has used up the request, or the watcher would repeat it without end. */
 const evolveRepairRequest = (cluster: ExistingCluster, { type, data }: OperationBoundaryEvent): ExistingCluster => {
@@ -368,6 +371,7 @@ export const MOVING_DATA: readonly string[] = [ADDITION, REPAIR, 'remove-node', 
 export const BACKUP = 'back-up-cluster';
 export const PROMOTIONS: readonly string[] = [
   ...[FAILOVER, 'promote-node', 'drain-node', 'reboot-node', 'reboot-cluster', 'retune-cluster', 'resize-cluster', 'update-cluster'],
+  ...[DRILL_OPERATIONS.switchover, DRILL_OPERATIONS.failover],
 ];
 
 const WORDS: Readonly<Record<string, ClusterStatusWord>> = { [DELETION]: 'deleting', [FAILOVER]: 'failing-over', 'stop-cluster': 'stopping', 'start-cluster': 'starting' };

@@ -19,7 +19,8 @@ export const decideRecord = (cluster: Cluster, operationId: string, event: Clust
     const decision = decideRecord(exchangeNodes(cluster), operationId, inner);
     return decision.accepted ? accept(...decision.events.map(aboutAside)) : decision;
   }
-  // A backup operation records only its end in this stream.
+  // A backup operation records only its end in this stream, and a drill its result.
+  if (event.type === 'DrillCompleted' && cluster.backupWork?.operationId === operationId) return accept(event);
   if ('kind' in event.data && isBackupWork(event.data.kind)) return cluster.backupWork?.operationId === operationId ? accept(event) : accept();
   if (isRecorded(cluster, event)) return accept();
   if (cluster.busyWith?.operationId !== operationId) {

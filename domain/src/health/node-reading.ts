@@ -1,3 +1,5 @@
+import type { WriteProbeReading } from '../drill/write-probe.js';
+
 /**
  * A node's condition as the watcher found it.
  * `closed`: a primary that was not stopped cleanly, and refuses clients until its data is compared with its replicas.
@@ -91,6 +93,8 @@ export interface NodeFinding {
   readonly poolProblem?: string;
   /** Of a lost primary: the id of the operation whose lock its failover waits for. */
   readonly failoverWaitsFor?: string;
+  /** On one node of a cluster, during a drill. */
+  readonly writeProbe?: WriteProbeReading;
   /** An unreachable primary that still answers on open connections, so its replicas go on streaming. */
   readonly acceptsNobody?: boolean;
   /** The disk is nearly full, or full. */

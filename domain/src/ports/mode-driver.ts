@@ -1,4 +1,5 @@
 import type { Topology } from '../cluster/topology.js';
+import type { WriteProber } from '../drill/write-probe.js';
 import type { EngineBackups } from './backups.js';
 import type { ChangeCapture } from './change-capture.js';
 import type { Checker } from './checker.js';
@@ -45,6 +46,8 @@ export interface DriverParts {
   readonly useBucket?: BucketUse;
   /** If absent, lag is not watched. */
   readonly lag?: LagGauge;
+  /** Present in the topology `primary-replica`. */
+  readonly writeProber?: WriteProber;
   /** Present where the engine has the trait `standby`. */
   readonly standby?: StandbyDriver;
   readonly backups?: EngineBackups;

@@ -1,10 +1,14 @@
 import { BACKUP, DELETION, type ExistingCluster } from '../cluster/cluster.state.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
+import { refuseTopology } from '../drill/drill.rules.js';
+import { DRILL_OPERATIONS, type DrillKind } from '../drill/drill.state.js';
 import { DAY_MS, MINUTE_MS } from '../grammar/quantities.js';
 import type { NodeReading } from '../health/node-reading.js';
 import { accept, refuse, type Decision } from '../kernel/decision.js';
+import { drillsOf } from './recurring-drills.js';
 import {
   findScheduled,
+  lastDrillOf,
   lastRebootOf,
   rebootsOf,
   scheduleOf,
@@ -17,7 +21,7 @@ import {
 } from './schedule.state.js';
 import { occurrenceAt, type Occurrence } from './weekly-window.js';
 
-/** The actor of automatic updates and reboots, and of the deletion of clones. */
+/** The actor of automatic updates, reboots and drills, and of the deletion of clones. */
 export const SCHEDULER = 'system:scheduler';
 export const WAITING_MAX = 10;
 /** After this many, the agreement is too old to act on. */
@@ -33,19 +37,24 @@ export const aboutScheduled = ({ id: clusterId }: ExistingCluster, { id, kind }:
 
 const deleted = ({ name }: ExistingCluster): Decided => refuse('conflict', 'cluster-deleted', `Cluster ${name} is deleted.`);
 
-const cancelAll = (cluster: ExistingCluster, origin: ScheduleOrder['origin']): ScheduleEvent[] =>
+const cancelAll = (cluster: ExistingCluster, origin: ScheduleOrder['origin'], keptKinds: readonly string[] = []): ScheduleEvent[] =>
   waitingOf(cluster)
-    .filter((each) => each.origin === origin)
+    .filter((each) => each.origin === origin && !keptKinds.includes(each.kind))
     .map((each) => ({ type: 'ScheduledOperationCancelled', data: aboutScheduled(cluster, each) }));
 
 export const decideWindow = (cluster: ExistingCluster, window: MaintenanceWindow): Decided => {
   if (cluster.status === 'deleted') return deleted(cluster);
   const before = scheduleOf(cluster).window;
-  const [was, reboots] = [{ ...before, ...rebootsOf({ ...before }) }, rebootsOf(window)];
-  if (Object.entries({ ...window, ...reboots }).every(([name, value]) => was[name as keyof MaintenanceWindow] === value)) return accept();
+  const [was, reboots, recurring] = [{ ...before, ...rebootsOf({ ...before }), ...drillsOf({ ...before }) }, rebootsOf(window), drillsOf(window)];
+  const refusal = recurring.drills.map((drill) => refuseTopology(cluster, drill)).find(Boolean);
+  if (refusal !== undefined) return { accepted: false, refusal };
+  const isSame = ([name, value]: [string, unknown]): boolean => String(was[name as keyof MaintenanceWindow]) === String(value);
+  if (Object.entries({ ...window, ...reboots, ...recurring }).every(isSame)) return accept();
+  const keptDrills = recurring.drills.map((drill) => DRILL_OPERATIONS[drill]);
   const cancelled = [
     ...(window.autoUpdate === 'off' ? cancelAll(cluster, 'auto-update') : []),
     ...(reboots.autoReboot === 'off' ? cancelAll(cluster, 'auto-reboot') : []),
+    ...cancelAll(cluster, 'auto-drill', keptDrills),
   ];
   return accept<ScheduleEvent>(...cancelled, { type: 'MaintenanceWindowSet', data: { clusterId: cluster.id, window } });
 };
@@ -60,7 +69,7 @@ export const decideNoWindow = (cluster: ExistingCluster): Decided => {
       `${waiting.kind} is waiting for the window. Run ./holdfast clusters window cancel ${cluster.name} ${waiting.id} first.`,
     );
   }
-  const cancelled = [...cancelAll(cluster, 'auto-update'), ...cancelAll(cluster, 'auto-reboot')];
+  const cancelled = [...cancelAll(cluster, 'auto-update'), ...cancelAll(cluster, 'auto-reboot'), ...cancelAll(cluster, 'auto-drill')];
   return accept<ScheduleEvent>(...cancelled, { type: 'MaintenanceWindowRemoved', data: { clusterId: cluster.id } });
 };
 
@@ -138,23 +147,35 @@ export const nextAutoUpdateMs = (cluster: ExistingCluster, now: Date): number =>
   return hasOne ? occurrenceAt(window, endMs).startMs : startMs;
 };
 
-/**
- * From when the next recurring reboot may start. Infinity if they are off. The first takes the next window, and so does the one after a reboot that was
- * refused or cancelled. Missed ones are not made up for.
- */
+/** From when the next recurring reboot may start. Infinity if they are off. */
 export const nextAutoRebootMs = (cluster: ExistingCluster, now: Date): number => {
-  const [{ window }, last] = [scheduleOf(cluster), lastRebootOf(cluster)];
-  if (window === undefined || rebootsOf(window).autoReboot === 'off' || cluster.status === 'deleted') return Infinity;
+  const { autoReboot, rebootWeeks } = rebootsOf({ ...scheduleOf(cluster).window });
+  return autoReboot === 'off' ? Infinity : nextRecurrenceMs(cluster, lastRebootOf(cluster), rebootWeeks, now);
+};
+
+/** From when the next recurring drill of this kind may start. Infinity if it is off, and while the cluster is a standby, which has no primary. */
+export const nextDrillMs = (cluster: ExistingCluster, drill: DrillKind, now: Date): number => {
+  const { drills, drillWeeks } = drillsOf({ ...scheduleOf(cluster).window });
+  const isOn = drills.includes(drill) && (cluster.standby === undefined || drill === 'restore');
+  return isOn ? nextRecurrenceMs(cluster, lastDrillOf(cluster, DRILL_OPERATIONS[drill]), drillWeeks, now) : Infinity;
+};
+
+/** The first takes the next window, and so does the one after one that was refused or cancelled. Missed ones are not made up for. */
+const nextRecurrenceMs = (cluster: ExistingCluster, last: ScheduledOperation | undefined, everyWeeks: number, now: Date): number => {
+  if (cluster.status === 'deleted') return Infinity;
   if (last?.state === 'waiting') return dueOf(cluster, last).startMs;
-  const weeks = last?.state === 'started' ? rebootsOf(window).rebootWeeks : 1;
+  const window = scheduleOf(cluster).window as MaintenanceWindow;
+  const weeks = last?.state === 'started' ? everyWeeks : 1;
   // Three days early is between two windows, wherever in its own window the last one began.
   const earliestMs = last === undefined ? 0 : Date.parse(last.changedAt) + (7 * weeks - 3) * DAY_MS;
   return occurrenceAt(window, Math.max(earliestMs, now.getTime() + LEAD_MS)).startMs;
 };
 
-/** In an automatic update or reboot, each node's restart could cost a backup one of its three attempts. */
+/** In an automatic update, reboot or drill, each node's restart could cost a backup one of its three attempts. */
 export const whyBackupComesFirst = ({ name, backupWork }: ExistingCluster, origin: ScheduleOrder['origin']): string | undefined =>
-  backupWork?.kind === BACKUP && ['auto-update', 'auto-reboot'].includes(origin) ? `A backup of ${name} is running, and would have to start again.` : undefined;
+  backupWork?.kind === BACKUP && ['auto-update', 'auto-reboot', 'auto-drill'].includes(origin)
+    ? `A backup of ${name} is running, and would have to start again.`
+    : undefined;
 
 /** Nobody watches a recurring reboot, so it waits until the watcher finds nothing wrong. */
 export const whyNotRebooted = ({ name, nodes }: ExistingCluster, seen: readonly NodeReading[]): string | undefined => {

@@ -1,6 +1,7 @@
 // Operations that start later. They are kept in the cluster's own stream, so its version orders a start against a cancellation or a second start,
 // and nothing that is scheduled can outlive its cluster.
 import type { ChangeNote } from '../cluster/cluster.shape.js';
+import type { DrillKind } from '../grammar/terms.js';
 import type { DomainEvent } from '../kernel/fact.js';
 import type { PlanRisk } from './plan-risk.js';
 import type { WeeklyWindow } from './weekly-window.js';
@@ -12,6 +13,9 @@ export interface MaintenanceWindow extends WeeklyWindow {
   /** See `rebootsOf`. */
   readonly autoReboot?: (typeof AUTO_UPDATES)[number] | undefined;
   readonly rebootWeeks?: number | undefined;
+  /** See `drillsOf`. */
+  readonly drills?: readonly DrillKind[] | undefined;
+  readonly drillWeeks?: number | undefined;
 }
 
 export const REBOOT_WEEKS_MAX = 52;
@@ -51,7 +55,7 @@ export interface StoredRequest {
 /** `id` is the id that the operation gets when it starts. */
 export type ScheduleOrder = { readonly id: string; readonly kind: string } & (
   | { readonly origin: 'request'; readonly request: StoredRequest }
-  | { readonly origin: 'auto-update' | 'auto-reboot' }
+  | { readonly origin: 'auto-update' | 'auto-reboot' | 'auto-drill' }
   /** The deletion of a clone, which waits for no window. */
   | { readonly origin: 'expiry'; readonly afterMs: number }
 );
@@ -69,7 +73,7 @@ export type ScheduledOperation = ScheduleOrder & {
 
 export interface ClusterSchedule {
   readonly window?: (MaintenanceWindow & { readonly setAt: string }) | undefined;
-  /** Oldest first: all that wait, about ENDED_MAX others, and the last recurring reboot, from which the next is counted. */
+  /** Oldest first: all that wait, about ENDED_MAX others, and the last recurring reboot and drill of each kind, from which the next is counted. */
   readonly operations: readonly ScheduledOperation[];
 }
 
@@ -113,6 +117,8 @@ export const waitingOf = (cluster: Scheduling): ScheduledOperation[] => schedule
 export const findScheduled = (cluster: Scheduling, id: string): ScheduledOperation | undefined => scheduleOf(cluster).operations.find((each) => each.id === id);
 export const lastRebootOf = (cluster: Scheduling): ScheduledOperation | undefined =>
   scheduleOf(cluster).operations.findLast(({ origin }) => origin === 'auto-reboot');
+export const lastDrillOf = (cluster: Scheduling, kind: string): ScheduledOperation | undefined =>
+  scheduleOf(cluster).operations.findLast((each) => each.origin === 'auto-drill' && each.kind === kind);
 
 export const evolveSchedule = <C extends Scheduling>(cluster: C, { type, data }: ScheduleEvent, note: ChangeNote): C => {
   const changedAt = note.at;
@@ -136,8 +142,8 @@ export const evolveSchedule = <C extends Scheduling>(cluster: C, { type, data }:
 
 const withScheduled = <C extends Scheduling>(cluster: C, order: ScheduleOrder, note: ChangeNote): C => {
   const schedule = scheduleOf(cluster);
-  const lastReboot = lastRebootOf(cluster);
-  const dropped = schedule.operations.filter((each) => each.state !== 'waiting' && each !== lastReboot).slice(0, -ENDED_MAX);
+  const isLastRecurring = (each: ScheduledOperation): boolean => each === lastRebootOf(cluster) || each === lastDrillOf(cluster, each.kind);
+  const dropped = schedule.operations.filter((each) => each.state !== 'waiting' && !isLastRecurring(each)).slice(0, -ENDED_MAX);
   const added: ScheduledOperation = { ...order, scheduled: note, state: 'waiting', changedAt: note.at, missedWindows: 0 };
   return { ...cluster, schedule: { ...schedule, operations: [...schedule.operations.filter((each) => !dropped.includes(each)), added] } };
 };

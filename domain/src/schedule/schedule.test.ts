@@ -3,11 +3,12 @@ import { expiredBackups } from '../backup/retention.js';
 import { NO_BACKUPS, type Backup } from '../backup/backups.state.js';
 import type { ClusterEvent } from '../cluster/cluster.events.js';
 import { evolveCluster, type ExistingCluster } from '../cluster/cluster.state.js';
-import { acceptedOperation, CLUSTER_ID as clusterId, existing, node, servingCluster } from '../cluster/cluster.test-support.js';
+import { acceptedOperation, CLUSTER_ID as clusterId, existing, node, servingCluster, STANDBY } from '../cluster/cluster.test-support.js';
 import { DAY_MS, HOUR_MS } from '../grammar/quantities.js';
 import type { Decision } from '../kernel/decision.js';
 import type { PlannedStep } from '../operation/operation.state.js';
 import { riskOf, whyRiskier } from './plan-risk.js';
+import { drillsInWords } from './recurring-drills.js';
 import {
   decideCancellation,
   decideExpiry,
@@ -19,6 +20,7 @@ import {
   missedWindow,
   nextAutoRebootMs,
   nextAutoUpdateMs,
+  nextDrillMs,
   WAITING_MAX,
   whyHeld,
   whyBackupComesFirst,
@@ -205,5 +207,38 @@ describe('recurring reboots', () => {
     const origins = ['auto-reboot', 'auto-update', 'request'] as const;
     const waiting = (kind: string): string[] => origins.filter((one) => whyBackupComesFirst({ ...cluster, backupWork: { operationId: 'op', kind } }, one));
     expect([waiting('back-up-cluster'), waiting('verify-backup')]).toEqual([['auto-reboot', 'auto-update'], []]);
+  });
+});
+
+describe('recurring drills', () => {
+  const DRILLING: MaintenanceWindow = { ...WINDOW, drills: ['restore', 'switchover', 'restore'] };
+  const next = (of = cluster): number[] => (['switchover', 'failover', 'restore'] as const).map((drill) => nextDrillMs(of, drill, new Date(nowMs)));
+  const schedule = (kind: string): unknown => apply(decideScheduling(cluster, { id: kind, kind, origin: 'auto-drill' }));
+
+  it('are off unless the window names them, in any order, and a standby has only restores', () => {
+    expect([next(), apply(decideWindow(cluster, { ...WINDOW, drills: [], drillWeeks: 4 }))]).toEqual([[Infinity, Infinity, Infinity], 0]);
+    expect([apply(decideWindow(cluster, DRILLING)), apply(decideWindow(cluster, { ...WINDOW, drills: ['switchover', 'restore'] }))]).toEqual([1, 0]);
+    expect([next(), next({ ...cluster, standby: STANDBY })]).toEqual([
+      [OPENS, Infinity, OPENS],
+      [Infinity, Infinity, OPENS],
+    ]);
+    const words = [WINDOW, DRILLING, { ...DRILLING, drillWeeks: 1 }].map(drillsInWords);
+    expect(words).toEqual(['off', 'switchover, restore, every 4 weeks', 'switchover, restore, every week']);
+    expect(apply(decideWindow({ ...cluster, engine: 'mariadb', mode: 'multi-primary' }, DRILLING))).toBe('no-drill-here');
+  });
+
+  it('are counted for each kind, however many operations follow, and only the one that is switched off is cancelled', () => {
+    apply(decideWindow(cluster, DRILLING));
+    nowMs = OPENS;
+    ['drill-switchover', 'drill-restore'].forEach(schedule);
+    apply(decideWindow(cluster, { ...WINDOW, drills: ['switchover'] }));
+    expect(states()).toEqual(['waiting', 'cancelled']);
+    record(acceptedOperation('drill-switchover', 'drill-switchover'));
+    apply(decideWindow(cluster, DRILLING));
+    for (let count = 0; count < 30; count += 1) {
+      apply(decideScheduling(cluster, request(`r${count}`)));
+      apply(decideCancellation(cluster, `r${count}`));
+    }
+    expect(next()).toEqual([OPENS + 4 * WEEK_MS, Infinity, OPENS + WEEK_MS]);
   });
 });

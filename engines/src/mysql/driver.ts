@@ -21,6 +21,7 @@ import { mysqlPlanner } from './statement-planner.js';
 import { mysqlTerminal } from './terminal.js';
 import { mysqlTuning } from './tuning.js';
 import { mysqlUpgrader } from './upgrade/upgrader.js';
+import { mysqlWriteProber } from './write-prober.js';
 
 const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngine): EngineDrivers => {
   const replicated = new MysqlEngine(dialect);
@@ -38,7 +39,12 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
   const changeCapture = mysqlChangeCapture(dialect, replicated.passwords);
   const tuning = mysqlTuning(dialect, 'primary-replica');
   const moves = { migrator: replicated.migrator, upgrader: mysqlUpgrader(dialect), handOver: replicatedHandOver(dialect) };
-  const own = { internalPasswords: replicatedPasswords(dialect), jobs: replicaJobs(dialect), standby: mysqlStandby(dialect) };
+  const own = {
+    internalPasswords: replicatedPasswords(dialect),
+    jobs: replicaJobs(dialect),
+    standby: mysqlStandby(dialect),
+    writeProber: mysqlWriteProber(dialect),
+  };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };
   return [

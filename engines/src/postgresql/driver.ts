@@ -10,6 +10,7 @@ import { PostgresqlEngine } from './postgresql.adapter.js';
 import { POSTGRESQL_MONITOR } from './streaming.js';
 import { postgresqlTerminal } from './terminal.js';
 import { POSTGRESQL_PLANNER as planner } from './upgrade/statement-planner.js';
+import { POSTGRESQL_WRITE_PROBER } from './write-prober.js';
 
 const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
   const server = new PostgresqlEngine({ flavour });
@@ -30,6 +31,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       lag: POSTGRESQL_LAG,
       sql: POSTGRESQL_ADMINISTRATION,
       checker: POSTGRESQL_CHECKER,
+      writeProber: POSTGRESQL_WRITE_PROBER,
     },
   ];
 };

@@ -12,6 +12,7 @@ import { RedisEngine } from './redis.adapter.js';
 import { redisTerminal } from './terminal.js';
 import { REDIS_TUNING as tuning } from './tuning.js';
 import { RedisUpgrader } from './upgrade/upgrader.js';
+import { REDIS_WRITE_PROBER as writeProber } from './write-prober.js';
 
 const partsOf = (flavour: RedisFlavour): DriverParts => ({
   monitor: REDIS_MONITOR,
@@ -32,7 +33,7 @@ const driversOf = (flavour: RedisFlavour): EngineDrivers => {
   const { migrator, standby } = replicated;
   const upgrader = new RedisUpgrader(flavour);
   return [
-    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator, upgrader, standby },
+    { ...shared, topology: 'primary-replica', server: replicated, backups: replicated.backups, migrator, upgrader, standby, writeProber },
     { ...shared, topology: 'slots', server: sharded, backups: sharded.backups },
   ];
 };
@@ -42,5 +43,5 @@ const keydb = new RedisEngine('keydb');
 export const REDIS_DRIVERS: EngineRegistry = {
   redis: driversOf('redis'),
   valkey: driversOf('valkey'),
-  keydb: [{ topology: 'primary-replica', server: keydb, passwords: keydb.passwords, backups: keydb.backups, ...partsOf('keydb') }],
+  keydb: [{ topology: 'primary-replica', server: keydb, passwords: keydb.passwords, backups: keydb.backups, writeProber, ...partsOf('keydb') }],
 };

@@ -1,5 +1,5 @@
 // What each fact means, as a sentence for the audit. Sentences are made when they are read, so their wording can change freely.
-import { policyInWords, showMoney, type ControlPlaneBackedUp, type ControlPlaneMoveStarted, type CostEvent } from '@holdfast/domain';
+import { inSeconds, policyInWords, showMoney, type ControlPlaneBackedUp, type ControlPlaneMoveStarted, type CostEvent } from '@holdfast/domain';
 import type {
   AlertEvent, AlertSettingsEvent, AuditEvent, BackupEvent, ClusterEvent, ControlPlaneRecovered, CredentialsRevealed, DomainEvent, HealthEvent, HostEvent, MachineEvent, OperationEvent, ProjectEvent,
   CloudAccountEvent, DefaultRepositoryEvent, DnsEvent, DnsNameReserved, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
@@ -120,6 +120,8 @@ const OF_CLUSTERS: Sentences = {
   UpgradeSettled: (_, { cluster }) => `The replication of the upgrade was removed from ${cluster}`,
   UpgradeEnded: (_, { cluster }) => `The upgrade of ${cluster} has ended`,
   UpgradePauseMeasured: ({ version }, { cluster }) => `An offline upgrade of cluster ${cluster} to version ${version} was timed`,
+  DrillCompleted: ({ drill, durationMs, whyUnmeasured }, { cluster }) =>
+    `A ${drill} drill of ${cluster} ${durationMs === undefined ? `was not measured: ${whyUnmeasured}` : `measured ${inSeconds(durationMs)}`}`,
   NodeVersionChanged: ({ nodeId, version }, { of }) => `Node ${of(nodeId)} runs version ${version}`,
   ClusterVersionChanged: ({ version }, { cluster }) => `Cluster ${cluster} runs version ${version}`,
   NodesSwapped: ({ replacedIds }, { cluster, of }) => `Other nodes of ${cluster} replaced ${list(replacedIds.map(of))}`,

@@ -26,12 +26,12 @@ interface ReadingRow {
   is_disk_short: boolean | null;
   disk: DiskReading | null;
   peer: PeerReading | null;
-  troubles: Pick<NodeReading, 'addressProblem' | 'poolProblem' | 'failoverWaitsFor' | 'standby'> | null;
+  troubles: Pick<NodeReading, 'addressProblem' | 'poolProblem' | 'failoverWaitsFor' | 'standby' | 'writeProbe'> | null;
 }
 
 const toRow = ({ nodeId, logBytes, pendingRestart, isSilent, isDiskShort, ...reading }: KeptReading): object => {
-  const { addressProblem, poolProblem, failoverWaitsFor, standby, ...rest } = reading;
-  const troubles = { addressProblem, poolProblem, failoverWaitsFor, standby };
+  const { addressProblem, poolProblem, failoverWaitsFor, standby, writeProbe, ...rest } = reading;
+  const troubles = { addressProblem, poolProblem, failoverWaitsFor, standby, writeProbe };
   return {
     ...{ node_id: nodeId, log_bytes: logBytes, pending_restart: pendingRestart, is_silent: isSilent, is_disk_short: isDiskShort, ...rest },
     ...(Object.values(troubles).some((each) => each !== undefined) && { troubles }),

@@ -82,6 +82,7 @@ export const CLUSTER_TABS: readonly ClusterTab[] = [
   },
 
   { path: '/maintenance', label: 'Maintenance', needsServers: true, load: async () => (await import('./maintenance/maintenance.tab.js')).MaintenanceTab },
+  { path: '/drills', label: 'Drills', load: async () => (await import('./drills/drills.tab.js')).DrillsTab },
   { path: '/security', label: 'Security', showsPast: true, needsServers: true, load: async () => (await import('./clusters/security.tab.js')).SecurityTab },
   { path: '/operations', label: 'Operations', load: async () => (await import('./operations/operations.page.js')).OperationsTab },
 

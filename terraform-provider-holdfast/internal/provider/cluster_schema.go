@@ -115,6 +115,8 @@ var documentAttributes = attributes{
 		"auto_update":  kept.text("`off`, `on` or `with-downtime`."),
 		"auto_reboot":  kept.text("`off`, `on` or `with-downtime`: whether all nodes are rebooted in turn."),
 		"reboot_weeks": kept.number("The weeks between two such reboots."),
+		"drills":       kept.list("The drills that recur: any of `switchover`, `failover` and `restore`, in this order."),
+		"drill_weeks":  kept.number("The weeks between two drills of one kind."),
 	}),
 	"support_level":          kept.number("1, 2 or 3: how long scheduled backups are kept without `backup_retention`."),
 	"termination_protection": kept.flag("Refuses to delete the cluster or to drop its databases."),

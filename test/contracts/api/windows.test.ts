@@ -371,6 +371,8 @@ it('the command line sets a window, schedules, lists and cancels, and changes a 
   try {
     expect(await clusters('window set shop --day sat --time 3am --time-zone Asia/Kolkata --length 1h')).toContain('saturday 03:00 Asia/Kolkata for 1 h');
     expect(await clusters('window set shop --auto-reboot on --reboot-weeks 4')).toMatch(/Next reboot .*: 4$/);
+    expect(await clusters('window set shop --drills restore,switchover --drill-weeks 2')).toMatch(/Next drill .*switchover, restore; .*: 2$/);
+    expect(await clusters('window set shop --drills off')).not.toContain('drill');
     expect(await clusters('stop shop --confirm shop --in-window --wait')).toMatch(/^2 .*--wait cannot/);
     const id = await clusters('delete shop --confirm shop --in-window');
     expect(await clusters('show shop')).toContain('waiting operations: 1');

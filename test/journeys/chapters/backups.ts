@@ -33,7 +33,7 @@ const IN_A_COPY: readonly NamedChange[] = [
 export const BACKUPS: readonly Chapter[] = [
   {
     name: 'backup',
-    operations: ['back-up-cluster', 'rotate-backup-key', 'verify-backup', 'delete-backup'],
+    operations: ['back-up-cluster', 'rotate-backup-key', 'verify-backup', 'drill-restore', 'delete-backup'],
     run: async (life) => {
       // The archive needs a minute to reach this point.
       if (archivesLog(life.journey)) life.restorePoint = await markRestorePoint(life);
@@ -45,6 +45,11 @@ export const BACKUPS: readonly Chapter[] = [
       expect(await life.operator.get('/backups')).toMatchObject({ formerKeyCount: formerKeyCount + 1, needsRecoveryFile: true });
       await life.operator.run('verify-backup', { backup });
       expect((await listed()).find(({ id }) => id === backup)).toMatchObject({ proof: { outcome: 'proven' } });
+      const { id: operationId } = await life.operator.run('drill-restore', { backup });
+      const { durationMs } = (await life.operator.get()).drills.restore;
+      expect((await life.operator.get('/availability')).restores).toContainEqual(
+        expect.objectContaining({ backupId: backup, operationId, outcome: 'proven', durationMs }),
+      );
       await life.operator.run('delete-backup', { backup });
       expect((await listed()).map(({ id }) => id)).not.toContain(backup);
     },

@@ -2,6 +2,7 @@ import type { Chapter } from '../chapter.js';
 import type { Journey } from '../table.js';
 import { BACKUPS } from './backups.js';
 import { BEGINNING } from './beginning.js';
+import { DRILLS } from './drills.js';
 import { END } from './end.js';
 import { FINDINGS } from './findings.js';
 import { LOAD } from './load.js';
@@ -17,7 +18,7 @@ import { UPKEEP } from './upkeep.js';
 
 /** In the order of a cluster's life. */
 export const CHAPTERS: readonly Chapter[] = [
-  ...[BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, FINDINGS],
+  ...[BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, DRILLS, FINDINGS],
   ...[LOSSES, LOAD, UPKEEP, BACKUPS, UPGRADES, STANDBY, END],
 ].flat();
 

@@ -4,6 +4,7 @@ import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { commonParts } from '../replicated/common.js';
 import { internalPasswords } from '../replicated/internal-passwords.js';
 import { LAG_GAUGE, standbyDriver } from '../replicated/standby.js';
+import { writeProber } from '../replicated/write-prober.js';
 import type { Simulation } from '../simulation.js';
 import { simulatedEndpoint, simulatedPool } from '../world/endpoint.js';
 import { simulatedProvider } from '../world/provider.js';
@@ -47,7 +48,11 @@ const modelOf = ({ ports, world, engines, topologies, clusters }: Simulation, en
   const { topology, passwords } = real;
   const server = topologies[topology]?.driver(engine);
   if (server === undefined) return [];
-  const own = { internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined), standby: standbyDriver(world) };
+  const own = {
+    internalPasswords: internalPasswords(world, real.internalPasswords?.accept !== undefined),
+    standby: standbyDriver(world),
+    writeProber: writeProber(world),
+  };
   const parts = Object.entries({ ...commonParts(world, passwords?.areReplicated ?? false), ...own, ...engines.parts(engine, topology), server })
     .filter(([name, part]) => part !== undefined && Reflect.get(real, name) !== undefined)
     .map(([name, part]) => [name, ports.wrap(name, part)]);

@@ -26,6 +26,8 @@ const WITHOUT_FIELDS = [
   'retire-ca',
   'fail-over-cluster',
   'rotate-machine-keys',
+  'drill-switchover',
+  'drill-failover',
 ];
 const ON_A_NODE = ['promote-node', 'remove-node', 'drain-node', 'undrain-node', 'reboot-node', 'inspect-node', 'end-inspection'];
 

@@ -1,6 +1,6 @@
 // The operations that every cluster with one primary offers.
 import assert from 'node:assert/strict';
-import { followsPrimary, primaryOf, replicasOf, type ExistingCluster } from '@holdfast/domain';
+import { followsPrimary, primaryOf, replicasOf, type DrillResult, type ExistingCluster } from '@holdfast/domain';
 import { onlyOnThird } from '../priorities.js';
 import { DEPLOYMENT, type Simulation } from '../simulation.js';
 import { destroyHost } from '../world/provider.js';
@@ -42,6 +42,14 @@ const scenes = (
 
 const hasNewSecrets = (_: ExistingCluster, { world }: Simulation): boolean =>
   [...world.hosts.values()].some(({ grantor }) => grantor?.secrets.includes(0) === false);
+
+/** A fault may cost the drill its measurement, but not its record. */
+const hasDrilled =
+  (drill: 'switchover' | 'failover') =>
+  (cluster: ExistingCluster, simulation: Simulation): boolean => {
+    const { durationMs, whyUnmeasured } = { ...simulation.store.all.findLast(({ type }) => type === 'DrillCompleted')?.data } as DrillResult;
+    return hasPromoted(cluster, simulation) && (whyUnmeasured !== undefined || (Number(durationMs) > 0 && cluster.drills?.[drill]?.durationMs === durationMs));
+  };
 
 const byWatcher = (scene: Scene): Scene => ({ ...scene, isByWatcher: true });
 const nothing = (): Fields => ({});
@@ -147,6 +155,15 @@ export const REPLICATED_SCENES: readonly Scene[] = [
   ...scenes('add-node', ['sync', 'single', 'floating']),
   ...scenes('promote-node', ['sync', 'async', 'pair', 'local', 'floating', 'listed'], replica, hasPromoted),
   ...scenes('promote-node', ['sync-pooled', 'following-pooled'], after('enable-pool', nothing, replica), hasPromoted),
+  ...scenes('drill-switchover', ['sync', 'pair', 'following'], {}, hasDrilled('switchover')),
+  ...scenes('drill-failover', ['sync', 'async', 'floating', 'listed', 'servers'], {}, hasDrilled('failover')),
+  ...scenes('drill-failover', ['following-pooled'], after('enable-pool'), hasDrilled('failover')),
+  ...scenes(
+    'drill-failover',
+    ['sync-restricted'],
+    after('restrict-access', () => ({ allow: ['192.0.2.0/24'] }), nothing),
+    hasDrilled('failover'),
+  ),
   ...scenes('remove-node', ['sync', 'async', 'floating'], replica, ({ nodes }) => nodes.every(({ ordinal }) => ordinal !== 2)),
   ...scenes('remove-node', ['sync-lost'], (simulation) => ({ node: replicaDestroyed(simulation), lost: true })),
   ...scenes('drain-node', ['sync', 'floating'], replica),

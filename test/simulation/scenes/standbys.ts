@@ -125,6 +125,7 @@ export const STANDBY_SCENES: readonly Scene[] = [
   scene('reboot-node', 'sync-standby', { then: first }),
   scene('delete-cluster', 'sync-standby', { isDone: (simulation) => simulation.cluster().standbys === undefined }),
   scene('promote-node', 'sync-source', { on: SHOP, then: second(SHOP) }),
+  scene('drill-failover', 'sync-source', { on: SHOP }),
   scene('fail-over-cluster', 'async-source', { on: SHOP, then: crashed(SHOP) }),
   scene('configure-cluster', 'sync-source', { on: SHOP, then: () => ({ set: { max_connections: '150' }, restart: true }) }),
   scene('rotate-passwords', 'sync-source', { on: SHOP }),

@@ -23,3 +23,4 @@ export type * from './replication-mode-activities.js';
 export type * from './resize-activities.js';
 export type * from './rehearsal-activities.js';
 export type * from './standby-activities.js';
+export type * from './drill-activities.js';

@@ -2,6 +2,7 @@ import type {
   BackupSubject, Caller, ClusterBackups, ClusterEvent, ClusterNode, ClusterShape, Fault, NodeReading, Offer, OperationPlan, Refusal, Setting, ValueChange,
   Warning,
 } from '@holdfast/domain';
+import type { DrillActivities } from '../contracts/drill-activities.js';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
 import type { StandbyActivities } from '../contracts/standby-activities.js';
@@ -44,7 +45,7 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly withBackups?: (input: InputOf<F>, subject: BackupSubject) => Resolved<I>;
   /** As `complete`, from the present allowlist of the route's cluster. It may refuse. */
   readonly withAllowlist?: (input: InputOf<F>, allowlist: Allowlist) => Resolved<I>;
-  /** As `complete`, from what the watcher sees of the route's cluster now. It may refuse. */
+  /** As `complete`, from what the watcher sees of the route's cluster now. It may refuse. With `withBackups`, it can only refuse. */
   readonly withReadings?: (input: InputOf<F>, cluster: ClusterShape, readings: readonly NodeReading[]) => Resolved<I>;
   /** After `withReadings`, if the route's cluster is a standby: adds what follows from its source. `backups` are the standby's own. */
   readonly withSource?: (input: I, source: Pick<BackupSubject, 'cluster' | 'backups'>, backups: ClusterBackups) => I;
@@ -251,6 +252,7 @@ export interface ActivityTools {
   readonly backups: InStep<BackupActivities>;
   readonly migration: InStep<MigrationActivities>;
   readonly rehearsal: InStep<RehearsalActivities>;
+  readonly drill: InStep<DrillActivities>;
   readonly standby: InStep<StandbyActivities>;
   readonly upgrade: InStep<UpgradeActivities>;
   readonly group: InStep<GroupActivities>;

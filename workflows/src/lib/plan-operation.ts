@@ -24,7 +24,7 @@ import { upgradeRefusal } from './during-upgrade.js';
 import { cloudFieldFault, withCosts } from './plan-costs.js';
 import { standbyRefusal, standbyWarnings } from './with-standbys.js';
 import { planHosts } from './plan-hosts.js';
-import { asDanger, redesignOf, reviewOf, sentenceOf } from './plan-review.js';
+import { asDanger, hashedSentences, redesignOf, reviewOf } from './plan-review.js';
 
 /** What an operation would do, or why it cannot be done now. */
 export type PlanResult =
@@ -151,7 +151,7 @@ export const readRunbook = (operation: Operation, given: Given, results: Readonl
       },
     };
   });
-  return { steps, summary: { ...summary, ...(warnings && { warnings: warnings.map(sentenceOf) }) }, marked: warnings ?? [] };
+  return { steps, summary: { ...summary, ...(warnings && { warnings: hashedSentences(warnings) }) }, marked: warnings ?? [] };
 };
 
 const isForward = ({ undo, noUndo }: { readonly undo?: StepUndo | undefined; readonly noUndo?: string | undefined }): boolean => undo === undefined && noUndo === undefined;
@@ -163,7 +163,7 @@ const planOf = ({ name }: Operation, steps: readonly PlannedStep[], summary: Run
   expectedWritePauseMs: summary.writePauseMs ?? 0,
   dataAtRisk: summary.dataAtRisk,
   costChange: { perHourMicroUsd: 0, perMonthMicroUsd: 0 },
-  warnings: (summary.warnings ?? []).map(sentenceOf),
+  warnings: hashedSentences(summary.warnings ?? []),
   undo: summary.undo,
 });
 

@@ -14,7 +14,7 @@ export const sorted = (sentences: readonly string[], marks: readonly Warning[]):
   const distinct = [...new Set(sentences)];
   return {
     dangers: distinct.filter((sentence) => marked.some((mark) => 'danger' in mark && mark.danger === sentence)),
-    notes: distinct.filter((sentence) => !marked.some((mark) => sentenceOf(mark) === sentence)),
+    notes: [...distinct.filter((sentence) => !marked.some((mark) => sentenceOf(mark) === sentence)), ...new Set(marked.filter(isBasis).map(sentenceOf))],
   };
 };
 
@@ -34,7 +34,13 @@ export const redesignOf = (before: ClusterShape, { makes = [], destroys = [], se
   return { before, after: { ...before, nodes, ...becomes } };
 };
 
-export const sentenceOf = (warning: Warning): string => (typeof warning === 'string' ? warning : 'danger' in warning ? warning.danger : warning.omitted);
+export const sentenceOf = (warning: Warning): string =>
+  typeof warning === 'string' ? warning : 'danger' in warning ? warning.danger : 'basis' in warning ? warning.basis : warning.omitted;
+
+const isBasis = (warning: Warning): boolean => typeof warning !== 'string' && 'basis' in warning;
+
+/** The sentences that a plan's hash covers. */
+export const hashedSentences = (warnings: readonly Warning[]): string[] => warnings.filter((warning) => !isBasis(warning)).map(sentenceOf);
 
 export const asDanger = (danger: string): Warning => ({ danger });
 

@@ -1,4 +1,5 @@
 import type { ClusterEvent } from '@holdfast/domain';
+import type { DrillActivities } from '../contracts/drill-activities.js';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
 import type { StandbyActivities } from '../contracts/standby-activities.js';
@@ -175,6 +176,8 @@ export const REHEARSAL_TIMEOUTS: TimeoutsOf<RehearsalActivities> = {
   ...{ beginRehearsal: '2m', checkRehearsal: '2h', planStatements: '1h', compareStatements: '1h', publishRehearsedPause: '30s' },
 };
 
+export const DRILL_TIMEOUTS: TimeoutsOf<DrillActivities> = { awaitProbe: '1m', measureDrill: '1m' };
+
 export const STANDBY_TIMEOUTS: TimeoutsOf<StandbyActivities> = {
   ...{ joinSource: '2m', releaseSource: '2m', leaveSource: '30s', fenceSite: '5m', followSource: '24d', setReplay: '10m' },
   ...{ prepareTakeOver: '5m', fenceSourceSite: '1m', unfenceSource: '2m', recordTakeOver: '30s', stopFormerSource: '30s', finishReplay: '24h' },
@@ -199,6 +202,7 @@ const toolsOn = (clusterId: string, call: Call, side: Parameters<Call>[3]): Acti
     backups: bound<BackupActivities>(BACKUP_TIMEOUTS),
     migration: bound<MigrationActivities>(MIGRATION_TIMEOUTS),
     rehearsal: bound<RehearsalActivities>(REHEARSAL_TIMEOUTS),
+    drill: bound<DrillActivities>(DRILL_TIMEOUTS),
     standby: bound<StandbyActivities>(STANDBY_TIMEOUTS),
     upgrade: bound<UpgradeActivities>(UPGRADE_TIMEOUTS),
     group: bound<GroupActivities>(GROUP_TIMEOUTS),

@@ -18,6 +18,9 @@ import { disableAcme } from './security/disable-acme.js';
 import { enableAcme } from './security/enable-acme.js';
 import { disablePool } from './endpoints/disable-pool.js';
 import { drainNode } from './nodes/drain-node.js';
+import { drillFailover } from './drills/drill-failover.js';
+import { drillRestore } from './drills/drill-restore.js';
+import { drillSwitchover } from './drills/drill-switchover.js';
 import { dropCdcSlot } from './databases/drop-cdc-slot.js';
 import { dropDatabase } from './databases/drop-database.js';
 import { dropUser } from './databases/drop-user.js';
@@ -121,6 +124,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[upgradeCluster, rollBackUpgrade, finishUpgrade],
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection, rotateBackupKey],
+  ...[drillSwitchover, drillFailover, drillRestore],
   ...[createStandby, configureStandby, switchSite, detachStandby],
   ...[enableCdc, disableCdc, dropCdcSlot],
   ...[rotateCredentials, retireCredentials, rotateCa, retireCa, rotatePasswords],

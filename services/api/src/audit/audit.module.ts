@@ -15,6 +15,7 @@ import { waitFor } from '../facts/wait-for-position.js';
 import { Answers, Context, factOf, instant, listOf, pageFields, pageOf, type RequestContext } from '../http/requests.js';
 import { notFound, unavailable } from '../problems/problem.js';
 import { factView, withTextsIf } from '../views/fact.view.js';
+import { AvailabilityController } from './availability.controller.js';
 
 const filterFields = {
   cluster: z.string().max(200).optional().meta({ description: 'Id or name.' }),
@@ -160,5 +161,5 @@ class AuditController {
   }
 }
 
-@Module({ imports: [ClustersModule], controllers: [AuditController] })
+@Module({ imports: [ClustersModule], controllers: [AuditController, AvailabilityController] })
 export class AuditModule {}

@@ -1,5 +1,7 @@
 import {
   AUTO_UPDATES,
+  DRILL_KINDS,
+  DRILL_WEEKS_MAX,
   FAILOVERS_PER_HOUR_MAX,
   labelFaults,
   MAX_LAG_RANGE_MS,
@@ -41,6 +43,8 @@ export const savedBelongings = z
       autoUpdate: z.enum(AUTO_UPDATES),
       autoReboot: z.enum(AUTO_UPDATES).optional(),
       rebootWeeks: z.int().min(1).max(REBOOT_WEEKS_MAX).optional(),
+      drills: z.array(z.enum(DRILL_KINDS)).max(DRILL_KINDS.length).optional(),
+      drillWeeks: z.int().min(1).max(DRILL_WEEKS_MAX).optional(),
     }),
     pool: z.object({ mode: z.literal('session').optional() }),
     changeCapture: z.object({ publications: z.array(publication), slots: z.array(publication.extend({ plugin: text })) }),

@@ -9,6 +9,9 @@ import {
   FAILOVERS_PER_HOUR_MAX,
   MAX_LAG_RANGE_MS,
   NODES_MAX,
+  DRILL_KINDS,
+  DRILL_WEEKS_MAX,
+  DRILL_WEEKS_RULE,
   REBOOT_WEEKS_MAX,
   REBOOT_WEEKS_RULE,
   REPOSITORY_KINDS,
@@ -135,6 +138,8 @@ const window = fieldsOf(
     autoUpdate: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
     autoReboot: wordOrSwitch(AUTO_UPDATES, 'on').meta({ description: 'Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.' }),
     rebootWeeks: wholeNumber(z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE)).meta({ description: 'Default: 1.' }),
+    drills: z.array(wordOf(DRILL_KINDS)).max(DRILL_KINDS.length).meta({ description: 'The drills that run every `drillWeeks`. Default: none.' }),
+    drillWeeks: wholeNumber(z.int().min(1, DRILL_WEEKS_RULE).max(DRILL_WEEKS_MAX, DRILL_WEEKS_RULE)).meta({ description: 'Default: 4.' }),
   },
 );
 

@@ -120,7 +120,7 @@ export class OperationPlanner {
       const seen = withReadings(input, named.cluster, lostAt === undefined ? nodes : []);
       if (seen.refusal !== undefined) throw refused(seen.refusal);
       const { input: completed, needs } = seen as { input: object; needs?: NeededPermission };
-      return { request: await this.withSource(caller, { kind, input: completed }, named), needs, history: named };
+      if (withBackups === undefined) return { request: await this.withSource(caller, { kind, input: completed }, named), needs, history: named };
     }
     if (withBackups === undefined) return { request: { kind, input }, history: named };
     const subject = typeof target === 'string' ? await this.locator.findBackups(caller, target) : target;

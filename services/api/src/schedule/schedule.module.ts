@@ -13,6 +13,11 @@ import {
   REBOOT_WEEKS_MAX,
   REBOOT_WEEKS_RULE,
   rebootsOf,
+  DRILL_KINDS,
+  DRILL_OPERATIONS,
+  DRILL_WEEKS_MAX,
+  DRILL_WEEKS_RULE,
+  drillsOf,
   scheduleOf,
   waitingOf,
   WINDOW_LENGTH_MS,
@@ -64,6 +69,12 @@ const windowBody = z
     autoUpdate: asName(z.enum(AUTO_UPDATES)).optional().meta({ description: 'Whether pending updates are installed in each window. Default: `off`.' }),
     autoReboot: asName(z.enum(AUTO_UPDATES)).optional().meta({ description: 'Whether all nodes are rebooted in turn, every `rebootWeeks`. Default: `off`.' }),
     rebootWeeks: z.int().min(1, REBOOT_WEEKS_RULE).max(REBOOT_WEEKS_MAX, REBOOT_WEEKS_RULE).optional().meta({ description: 'Default: 1.' }),
+    drills: z
+      .array(asName(z.enum(DRILL_KINDS)))
+      .max(DRILL_KINDS.length)
+      .optional()
+      .meta({ description: 'The drills that run every `drillWeeks`. Default: none.' }),
+    drillWeeks: z.int().min(1, DRILL_WEEKS_RULE).max(DRILL_WEEKS_MAX, DRILL_WEEKS_RULE).optional().meta({ description: 'Default: 4.' }),
     reason,
   })
   .meta({ id: 'WindowBody', description: 'Omitted fields are unchanged. A new window needs `day` and `time`.' });
@@ -83,7 +94,7 @@ type Decided = Decision<ScheduleEvent>;
 
 const windowOf = (cluster: ExistingCluster, given: WindowBody): MaintenanceWindow => {
   const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off', ...rest } = { ...scheduleOf(cluster).window, ...given };
-  if (day !== undefined && time !== undefined) return { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(rest) };
+  if (day !== undefined && time !== undefined) return { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(rest), ...drillsOf(rest) };
   throw malformed([{ field: day === undefined ? 'day' : 'time', code: 'required', detail: 'A new window needs a day and a time.' }]);
 };
 
@@ -118,6 +129,7 @@ class ScheduleController {
       for (const entry of waitingOf(cluster)) if (entry.origin === 'request') requirePermissionsOf(context, entry);
       if (window.autoUpdate !== 'off') requirePermission(context.token, updateCluster.permission);
       if (window.autoReboot !== 'off') requirePermission(context.token, rebootCluster.permission);
+      for (const drill of drillsOf(window).drills) requirePermission(context.token, operationOf(DRILL_OPERATIONS[drill]).permission);
       return decideWindow(cluster, window);
     });
   }

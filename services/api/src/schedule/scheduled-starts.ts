@@ -104,6 +104,8 @@ export class ScheduledStarts {
         return scheduleOf(cluster).window?.autoUpdate === 'with-downtime' ? { allowDowntime: true } : {};
       case 'auto-reboot':
         return scheduleOf(cluster).window?.autoReboot === 'with-downtime' ? { allowDowntime: true } : {};
+      case 'auto-drill':
+        return {};
       case 'expiry':
         return expiryInput(await this.locator.withBackups(cluster));
     }

@@ -4,11 +4,16 @@ import {
   CLUSTER_FOLD,
   CLUSTER_STREAM_PREFIX,
   CONTROL_PLANE_STREAM,
+  DRILL_KINDS,
+  DRILL_OPERATIONS,
   dueOf,
+  lastDrillOf,
   makesCluster,
   missedWindow,
   nextAutoRebootMs,
   nextAutoUpdateMs,
+  nextDrillMs,
+  NOT_HEALTHY,
   operationIdOf,
   pendingUpdatesOf,
   POSITION_START,
@@ -36,7 +41,7 @@ const CLUSTERS_AT_A_TIME = 4;
 /** The events after which a cluster may have something to start sooner. */
 const WAKING = ['MaintenanceWindowSet', 'OperationScheduled', 'ClusterDeployed'];
 /** Refusals after which an operation keeps waiting. */
-const PASSING = [NOT_NOW, 'cluster-busy', 'concurrent-changes', 'log-not-listed'];
+const PASSING = [NOT_NOW, NOT_HEALTHY, 'cluster-busy', 'concurrent-changes', 'log-not-listed'];
 const RECOVERED = 'The control plane was recovered from a backup, so it is unknown whether the operation has run or was cancelled since.';
 
 /** What a process remembers of a cluster. It only saves reads: every decision is made from the cluster's stream. */
@@ -106,7 +111,8 @@ export class Scheduler {
     const facts = events.map((event) => factOf(event, schedulerContext(cluster, `schedule.${cluster.id}`)));
     if (facts.length > 0) return void (await store.append(stream, known.last.version, facts));
     const startsMs = waitingOf(cluster).map((entry) => dueOf(cluster, entry).startMs);
-    watched.wakeAtMs = Math.min(nextAutoUpdateMs(cluster, now), nextAutoRebootMs(cluster, now), ...startsMs);
+    const drillsMs = DRILL_KINDS.map((drill) => nextDrillMs(cluster, drill, now));
+    watched.wakeAtMs = Math.min(nextAutoUpdateMs(cluster, now), nextAutoRebootMs(cluster, now), ...drillsMs, ...startsMs);
     if (watched.wakeAtMs > now.getTime()) watched.obstacle = undefined;
     if (watched.wakeAtMs === Infinity) this.watched.delete(stream);
   }
@@ -121,13 +127,23 @@ export class Scheduler {
     const settled = (await Promise.all(waiting.map((entry) => this.settle(cluster, entry, now, watched)))).flat();
     if (settled.length > 0) return settled;
     const due = waiting.filter((each) => dueOf(cluster, each).startMs <= now.getTime());
-    // A recurring reboot comes last: it loads what an update has installed, and may wait for a cure that somebody has scheduled.
-    const other = due.find(({ origin }) => origin !== 'auto-reboot');
+    // A recurring reboot comes late: it loads what an update has installed, and may wait for a cure that somebody has scheduled.
+    const other = due.find(({ origin }) => origin !== 'auto-reboot' && origin !== 'auto-drill');
     if (other === undefined && (await this.isUpdateDue(cluster, now))) return [recurring(cluster, updateCluster.name, 'auto-update')];
-    const entry = other ?? due[0];
-    if (entry === undefined) {
-      return cluster.status === 'running' && nextAutoRebootMs(cluster, now) <= now.getTime() ? [recurring(cluster, rebootCluster.name, 'auto-reboot')] : [];
+    const first = other ?? due.find(({ origin }) => origin === 'auto-reboot');
+    if (first !== undefined) return (await this.start(cluster, first, now, watched)) ?? [];
+    const added = cluster.status === 'running' ? newRecurrences(cluster, now) : [];
+    if (added.length > 0) return added;
+    // Drills come last, and one that has to wait does not hold up the others.
+    for (const drill of due) {
+      const events = await this.start(cluster, drill, now, watched);
+      if (events !== undefined) return events;
     }
+    return [];
+  }
+
+  /** Returns undefined if the operation keeps waiting. */
+  private async start(cluster: ExistingCluster, entry: ScheduledOperation, now: Date, watched: Watched): Promise<ScheduleEvent[] | undefined> {
     const about = aboutScheduled(cluster, entry);
     try {
       await this.starts.start(cluster, entry, now);
@@ -136,8 +152,9 @@ export class Scheduler {
       const problem = toProblem(error);
       if (problem === undefined) throw error;
       watched.obstacle = problem.detail;
+      if (problem.status >= 500 || PASSING.includes(problem.code)) return undefined;
       // Another process may have started it, and so be the cause of the refusal.
-      if (problem.status >= 500 || PASSING.includes(problem.code) || (await this.hasStarted(entry))) return [];
+      if (await this.hasStarted(entry)) return [];
       return [{ type: 'ScheduledOperationRefused', data: { ...about, cause: problem.detail } }];
     }
   }
@@ -161,7 +178,16 @@ export class Scheduler {
   }
 }
 
-const recurring = ({ id: clusterId, name }: ExistingCluster, kind: string, origin: 'auto-update' | 'auto-reboot'): ScheduleEvent => ({
+/** The reboot that is due, or else the drills that are due and do not wait yet. */
+const newRecurrences = (cluster: ExistingCluster, now: Date): ScheduleEvent[] => {
+  if (nextAutoRebootMs(cluster, now) <= now.getTime()) return [recurring(cluster, rebootCluster.name, 'auto-reboot')];
+  return DRILL_KINDS.filter((drill) => nextDrillMs(cluster, drill, now) <= now.getTime())
+    .map((drill) => DRILL_OPERATIONS[drill])
+    .filter((kind) => lastDrillOf(cluster, kind)?.state !== 'waiting')
+    .map((kind) => recurring(cluster, kind, 'auto-drill'));
+};
+
+const recurring = ({ id: clusterId, name }: ExistingCluster, kind: string, origin: 'auto-update' | 'auto-reboot' | 'auto-drill'): ScheduleEvent => ({
   type: 'OperationScheduled',
   data: { clusterId, order: { id: operationIdOf(kind, name, v4()), kind, origin } },
 });

@@ -13,6 +13,7 @@ import { endpointView, viewEndpoint } from './endpoint.view.js';
 import { newerVersionsField, upgradeView, viewUpgrade } from './upgrade.view.js';
 import { operationState, stepProblem } from './operation.view.js';
 import { safetyView, viewSafety } from './safety.view.js';
+import { measuredDrills } from './availability.view.js';
 import { scheduleFields, viewScheduleFields } from './schedule.view.js';
 import { linkedStandbyView, siteView, standbyView, viewSites } from './standby.view.js';
 
@@ -131,6 +132,7 @@ export const clusterView = z
     settingsChanged: z.record(z.string(), changeNote).optional().meta({ description: 'Who last changed each setting, by setting name.' }),
     maintenance,
     ...scheduleFields.shape,
+    drills: measuredDrills,
     leased: z.boolean().optional().meta({
       description:
         'Whether the primary serves only while it holds a lease, so that a replica can take over when its machine is unreachable. Present with `autoFailover`.',
@@ -199,6 +201,7 @@ export const viewCluster = (history: ExistingHistory, seen?: ClusterReadings, no
     ...viewPeers(cluster, seen),
     ...viewSites(cluster, seen, now),
     ...viewScheduleFields(cluster, now),
+    ...(cluster.drills && { drills: cluster.drills }),
     engine: cluster.engine,
     version: cluster.version,
     mode: cluster.mode,

@@ -6,6 +6,9 @@ import {
   nextAutoRebootMs,
   occurrenceAt,
   rebootsOf,
+  DRILL_KINDS,
+  drillsOf,
+  nextDrillMs,
   SCHEDULED_STATES,
   scheduleOf,
   waitingOf,
@@ -25,6 +28,9 @@ const windowView = z
     autoReboot: z.enum(AUTO_UPDATES),
     rebootWeeks: z.int().meta({ description: 'The weeks between two recurring reboots.' }),
     nextRebootAt: z.iso.datetime().optional().meta({ description: 'When the window of the next recurring reboot opens.' }),
+    drills: z.array(z.enum(DRILL_KINDS)),
+    drillWeeks: z.int().meta({ description: 'The weeks between two recurring drills of one kind.' }),
+    nextDrillAt: z.iso.datetime().optional().meta({ description: 'When the window of the next recurring drill opens.' }),
     startsAt: z.iso.datetime().meta({ description: 'Of the window that is open, or else of the next one.' }),
     endsAt: z.iso.datetime(),
     waiting: z.int().meta({ description: 'The number of operations that wait for it.' }),
@@ -42,7 +48,7 @@ const scheduledView = z
   .object({
     id: z.string().meta({ description: 'The operation has this id once it has started.' }),
     kind: z.string(),
-    origin: z.enum(['request', 'auto-update', 'auto-reboot', 'expiry']),
+    origin: z.enum(['request', 'auto-update', 'auto-reboot', 'auto-drill', 'expiry']),
     state: z.enum(SCHEDULED_STATES),
     node: z.string().optional(),
     input: z.record(z.string(), z.unknown()),
@@ -71,7 +77,9 @@ export const viewScheduleFields = (cluster: ExistingCluster, now: Date): z.infer
   const waiting = waitingOf(cluster).filter(({ origin }) => origin !== 'expiry').length;
   const rebootMs = nextAutoRebootMs(cluster, now);
   const reboots = { ...rebootsOf(window), ...(rebootMs < Infinity && { nextRebootAt: iso(rebootMs) }) };
-  return { ...ofClone, window: { ...shown, ...reboots, startsAt: iso(startMs), endsAt: iso(endMs), waiting } };
+  const drillMs = Math.min(...DRILL_KINDS.map((drill) => nextDrillMs(cluster, drill, now)));
+  const drills = { ...drillsOf(window), ...(drillMs < Infinity && { nextDrillAt: iso(drillMs) }) };
+  return { ...ofClone, window: { ...shown, ...reboots, ...drills, startsAt: iso(startMs), endsAt: iso(endMs), waiting } };
 };
 
 export const viewScheduled = (cluster: ExistingCluster, entry: ScheduledOperation): z.infer<typeof scheduledView> => {

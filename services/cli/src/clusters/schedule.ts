@@ -1,5 +1,6 @@
 import { Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
+import { splitList } from '@holdfast/domain/grammar';
 import { millisecondsOf, numberOf } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
@@ -22,6 +23,9 @@ export const scheduleLines = ({ window, clonedFrom, deleteAt }: Omit<Schedule, '
         ...(window.nextRebootAt === undefined
           ? []
           : [`Next reboot   ${showTime(window.nextRebootAt, atTerminal)}; reboots: ${window.autoReboot}; weeks between them: ${window.rebootWeeks}`]),
+        ...(window.nextDrillAt === undefined
+          ? []
+          : [`Next drill    ${showTime(window.nextDrillAt, atTerminal)}; drills: ${window.drills.join(', ')}; weeks between them: ${window.drillWeeks}`]),
       ]),
 ];
 
@@ -55,7 +59,10 @@ const showWindow: Leaf<object> = {
   },
 };
 
-type WindowOptions = Partial<Record<'day' | 'time' | 'timeZone' | 'autoUpdate' | 'autoReboot', string> & Record<'length' | 'rebootWeeks', number>>;
+type WindowTexts = Record<'day' | 'time' | 'timeZone' | 'autoUpdate' | 'autoReboot', string>;
+type WindowOptions = Partial<WindowTexts & Record<'length' | 'rebootWeeks' | 'drillWeeks', number> & { readonly drills: string[] }>;
+
+const drillsIn = (text: string): string[] => (text.trim().toLowerCase() === 'off' ? [] : splitList(text));
 
 const setWindow: Leaf<Reasoned & WindowOptions> = {
   usage: 'set <cluster>',
@@ -64,6 +71,7 @@ const setWindow: Leaf<Reasoned & WindowOptions> = {
     './holdfast clusters window set shop --day sunday --time 03:00 --time-zone Europe/Berlin',
     './holdfast clusters window set shop --auto-update on',
     './holdfast clusters window set shop --auto-reboot on --reboot-weeks 4',
+    './holdfast clusters window set shop --drills switchover,restore --drill-weeks 4',
   ],
   options: [
     new Option('--day <day>', 'the day of the week, such as sunday'),
@@ -73,10 +81,12 @@ const setWindow: Leaf<Reasoned & WindowOptions> = {
     new Option('--auto-update <when>', 'install pending updates in each window (default: off)').choices(['off', 'on', 'with-downtime']),
     new Option('--auto-reboot <when>', 'reboot all nodes in turn, again and again (default: off)').choices(['off', 'on', 'with-downtime']),
     new Option('--reboot-weeks <count>', 'the weeks between two such reboots, 1 to 52 (default: 1)').argParser(numberOf),
+    new Option('--drills <list>', 'the drills that recur: any of switchover,failover,restore, or off (default: off)').argParser(drillsIn),
+    new Option('--drill-weeks <count>', 'the weeks between two drills of one kind, 1 to 52 (default: 4)').argParser(numberOf),
     reasonOption(),
   ],
-  run: async (context, [cluster = ''], { day, time, timeZone, length: lengthMs, autoUpdate, autoReboot, rebootWeeks, reason }) => {
-    const body = { day, time, timeZone, lengthMs, autoUpdate, autoReboot, rebootWeeks, reason };
+  run: async (context, [cluster = ''], { day, time, timeZone, length: lengthMs, autoUpdate, autoReboot, rebootWeeks, drills, drillWeeks, reason }) => {
+    const body = { day, time, timeZone, lengthMs, autoUpdate, autoReboot, rebootWeeks, drills, drillWeeks, reason };
     const schedule = await new HoldfastApi(context).send<Schedule>('PUT', pathOf(cluster, 'window'), body);
     context.document(schedule);
     printLines(context, schedule);
@@ -85,7 +95,7 @@ const setWindow: Leaf<Reasoned & WindowOptions> = {
 
 const removeWindow: Leaf<Reasoned> = {
   usage: 'remove <cluster>',
-  summary: 'Remove the maintenance window, which ends automatic updates and reboots',
+  summary: 'Remove the maintenance window, which ends automatic updates, reboots and drills',
   examples: ['./holdfast clusters window remove shop'],
   options: [reasonOption()],
   run: async (context, [cluster = ''], { reason }) => {

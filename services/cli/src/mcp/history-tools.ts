@@ -49,6 +49,25 @@ const getRehearsalReport = tool({
   },
 });
 
+const getAvailabilityReport = tool({
+  name: 'get_availability_report',
+  description:
+    'Reports for a period how long a cluster’s writes were unavailable and how many restores were proven, with a page of its outages, restores or drills, ' +
+    'newest first. To measure anew, propose drill-switchover, drill-failover or drill-restore.',
+  input: z.strictObject({
+    cluster: CLUSTER,
+    list: z.enum(['outages', 'restores', 'drills']).default('outages'),
+    since: time('Default: 30 days before `until`.'),
+    until: time('Default: now.'),
+    ...PAGE,
+  }),
+  run: async ({ api }, { cluster, list, since, until, ...page }) => {
+    const report = await api.GET('/v1/clusters/{cluster}/availability', { params: { path: { cluster }, query: { since, until } } });
+    const { outages: _, restores: __, drills: ___, ...totals } = report;
+    return pageOf<object>(report[list].toReversed(), page, (some) => ({ ...totals, [list]: some }));
+  },
+});
+
 const searchAudit = tool({
   name: 'search_audit',
   description: 'Lists who did what, when and why, newest first. All given filters must match.',
@@ -101,4 +120,12 @@ const getLoadHistory = tool({
   },
 });
 
-export const HISTORY_TOOLS: readonly Tool[] = [listOperations, getOperation, getFailoverReport, getRehearsalReport, searchAudit, getLoadHistory];
+export const HISTORY_TOOLS: readonly Tool[] = [
+  listOperations,
+  getOperation,
+  getFailoverReport,
+  getRehearsalReport,
+  getAvailabilityReport,
+  searchAudit,
+  getLoadHistory,
+];

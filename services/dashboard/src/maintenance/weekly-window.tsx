@@ -1,4 +1,4 @@
-import { NativeSelect, Text, TextInput } from '@mantine/core';
+import { Checkbox, Fieldset, Group, NativeSelect, Text, TextInput } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api, faultOf, send, type Cluster, type Schemas } from '../api/client.js';
 import { useChange, useLive } from '../api/live.js';
@@ -6,7 +6,7 @@ import { titleOfKind } from '../operations/declarations.js';
 import { ActionButton } from '../parts/controls.js';
 import { FormButton } from '../parts/form-button.js';
 import { inWords, Sentence, showDuration, State, Time } from '../parts/format.js';
-import { WEEKDAYS, writeDuration } from '../parts/grammar.js';
+import { DRILL_KINDS, WEEKDAYS, writeDuration } from '../parts/grammar.js';
 import { DataTable, Facts, Link, Loaded, Problem, Section } from '../parts/page.js';
 
 const AUTO_UPDATES = { off: 'Off', on: 'On, unless they need downtime', 'with-downtime': 'On, even with downtime' } as const;
@@ -29,7 +29,7 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
           label="Remove window"
           verb="Remove"
           title="Remove the window"
-          hint="This also ends automatic updates and reboots."
+          hint="This also ends automatic updates, reboots and drills."
           permission="cluster.maintain"
           change={remove}
           submit={() => undefined}
@@ -38,7 +38,11 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
     </>
   );
   return (
-    <Section title="Maintenance window" description="A weekly period in which scheduled operations, automatic updates and reboots start." actions={actions}>
+    <Section
+      title="Maintenance window"
+      description="A weekly period in which scheduled operations, automatic updates, reboots and drills start."
+      actions={actions}
+    >
       {window && (
         <Facts>
           {{
@@ -50,6 +54,14 @@ export const WeeklyWindow = ({ cluster }: { cluster: Cluster }): ReactNode => {
               'Next reboot': (
                 <>
                   <Time at={window.nextRebootAt} exact />, then every {window.rebootWeeks === 1 ? 'week' : `${window.rebootWeeks} weeks`}
+                </>
+              ),
+            }),
+            'Recurring drills': window.drills.length === 0 ? 'Off' : inWords(window.drills.join(', ')),
+            ...(window.nextDrillAt !== undefined && {
+              'Next drill': (
+                <>
+                  <Time at={window.nextDrillAt} exact />, then every {window.drillWeeks === 1 ? 'week' : `${window.drillWeeks} weeks`}
                 </>
               ),
             }),
@@ -70,10 +82,12 @@ const WindowForm = ({ cluster: { id, window } }: { cluster: Cluster }): ReactNod
     { name: 'timeZone', label: 'Time zone', defaultValue: window?.timeZone ?? Intl.DateTimeFormat().resolvedOptions().timeZone },
     { name: 'lengthMs', label: 'Length', description: 'An operation may run past its end.', defaultValue: window ? writeDuration(window.lengthMs) : '2h' },
   ];
-  const names = [...texts.map(({ name }) => name), 'rebootWeeks'];
+  const names = [...texts.map(({ name }) => name), 'rebootWeeks', 'drillWeeks'];
   const submit = (form: (name: string) => string): object => ({
     ...Object.fromEntries(['day', 'autoUpdate', 'autoReboot', ...names].map((name) => [name, form(name)])),
     rebootWeeks: Number(form('rebootWeeks')),
+    drills: DRILL_KINDS.filter((drill) => form(drill) === 'on'),
+    drillWeeks: Number(form('drillWeeks')),
   });
   return (
     <FormButton label="Set window" title="Maintenance window" permission="cluster.maintain" change={change} errorsAt={names} submit={submit}>
@@ -102,6 +116,22 @@ const WindowForm = ({ cluster: { id, window } }: { cluster: Cluster }): ReactNod
         defaultValue={window?.rebootWeeks ?? 1}
         required
         error={faultOf(change.error, 'rebootWeeks')}
+      />
+      <Fieldset legend="Recurring drills" variant="unstyled">
+        <Group>
+          {DRILL_KINDS.map((drill) => (
+            <Checkbox key={drill} name={drill} label={inWords(drill)} defaultChecked={window?.drills.includes(drill)} />
+          ))}
+        </Group>
+      </Fieldset>
+      <TextInput
+        name="drillWeeks"
+        type="number"
+        min={1}
+        label="Weeks between drills"
+        defaultValue={window?.drillWeeks ?? 4}
+        required
+        error={faultOf(change.error, 'drillWeeks')}
       />
     </FormButton>
   );

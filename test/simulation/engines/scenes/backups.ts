@@ -60,6 +60,7 @@ export const BACKUP_SCENES: readonly Scene[] = [
   ...scenes('back-up-cluster', ALL, { after: [addRepository], isDone: hasBackups(1) }),
   ...scenes('back-up-cluster', ['replicas'], { suffix: 'incremental', after: BACKED_UP, fields: { incremental: true }, isDone: hasBackups(2) }),
   ...scenes('verify-backup', ALL, { after: BACKED_UP, fields: newestBackup }),
+  ...scenes('drill-restore', ALL, { after: BACKED_UP, isDone: ({ drills }) => drills?.restore !== undefined }),
   ...scenes('delete-backup', ALL, { after: BACKED_UP, fields: newestBackup, isDone: hasBackups(0) }),
   ...scenes('delete-backup', ['replicas'], {
     suffix: 'dependents',

@@ -56,6 +56,7 @@ export const ENGINE_MOVES: readonly Move[] = [
   { operation: 'add-extensions', fields: () => CRON },
   { operation: 'back-up-cluster', fields: withRepository(({ random }) => random.pick([{}, { incremental: true }])) },
   { operation: 'verify-backup', fields: anyBackup },
+  { operation: 'drill-restore', fields: anyBackup },
   { operation: 'delete-backup', fields: anyBackup },
   { operation: 'rotate-backup-key' },
   { operation: 'inspect-backup', fields: afterBackup },

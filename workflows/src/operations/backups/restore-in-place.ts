@@ -1,5 +1,5 @@
 import {
-  chooseRestoreSource, eraOf, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
+  chooseRestoreSource, eraOf, drillBasis, exchangeNodes, parameterRefusal, replicasOf, timeOf, topologyOf, type CloudChoice, type ClusterNode, type ClusterShape,
   inheritedPriority, transferWarnings,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
@@ -85,7 +85,7 @@ export const restoreInPlace = operation<typeof INPUT, Input>({
       nodesTouched: nodes,
       makes: nodes,
       setsAside: cluster.nodes,
-      warnings: [...summary.warnings,
+      warnings: [...summary.warnings, ...drillBasis(cluster, 'restore'),
         ...withDangers(given.input.warnings ?? transferWarnings(specOf(cluster.engine), 'restoreInPlace', cluster), given.input.dangers),
         topologyOf(cluster).startsTogether
           ? 'While the copy is built, a group that goes down is not repaired until you cancel the restore.'

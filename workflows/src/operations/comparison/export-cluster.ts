@@ -6,6 +6,7 @@ import {
   hasSeparateDisk,
   maxLagMsOf,
   fullNodeCountOf,
+  drillsOf,
   rebootsOf,
   modeWithNodes,
   replaceAfterMsOf,
@@ -77,6 +78,7 @@ export const exportCluster = (
             length: writeDuration(window.lengthMs),
             autoUpdate: window.autoUpdate,
             ...rebootsOf(window),
+            ...drillsOf(window),
           }
         : 'off',
     },

@@ -1,5 +1,5 @@
 // The allowlist, the pool, the maintenance window and the settings.
-import { daysOf, decideNoWindow, decideWindow, rebootsInWords, rebootsOf, scheduleOf, withAddressForPool } from '@holdfast/domain';
+import { daysOf, decideNoWindow, decideWindow, drillsInWords, drillsOf, rebootsInWords, rebootsOf, scheduleOf, withAddressForPool } from '@holdfast/domain';
 import type { MaintenanceWindow } from '@holdfast/domain';
 import { HOUR_MS, writeDuration } from '@holdfast/domain/grammar';
 import { disablePool } from '../endpoints/disable-pool.js';
@@ -84,7 +84,7 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
     const merged = { ...scheduleOf(cluster).window, ...defined({ ...rest, lengthMs: length }) };
     const { day, time, timeZone = 'UTC', lengthMs = 2 * HOUR_MS, autoUpdate = 'off' } = merged;
     if (day === undefined || time === undefined) return [wrong(`window.${day ? 'time' : 'day'}`, 'required', 'A new window needs a day and a time.')];
-    complete = { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(merged) };
+    complete = { day, time, timeZone, lengthMs, autoUpdate, ...rebootsOf(merged), ...drillsOf(merged) };
   }
   const decision = complete === undefined ? decideNoWindow(cluster) : decideWindow(cluster, complete);
   if (!decision.accepted) return [refusedAt('window', decision.refusal)];
@@ -103,4 +103,5 @@ export const window: Aspect = ({ window: wanted }, { cluster }) => {
 
 const windowInWords = ({ day, time, timeZone, lengthMs, autoUpdate, ...rest }: MaintenanceWindow): string =>
   `${day} ${time} ${timeZone} for ${writeDuration(lengthMs)}, with automatic updates ${autoUpdate}` +
-  (rebootsOf(rest).autoReboot === 'off' ? '' : ` and reboots ${rebootsInWords(rest)}`);
+  (rebootsOf(rest).autoReboot === 'off' ? '' : ` and reboots ${rebootsInWords(rest)}`) +
+  (drillsOf(rest).drills.length === 0 ? '' : `; drills: ${drillsInWords(rest)}`);

@@ -1,12 +1,12 @@
 import {
-  allTold, confirmsCommits, followsPrimary, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
+  allTold, confirmsCommits, drillBasis, followsPrimary, holderOf, isCloudProvider, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, writerOf,
   type ClusterNode, type ClusterShape,
 } from '@holdfast/domain';
 import { namesThat } from '@holdfast/domain/grammar';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
 import type { FailoverAllowances, Reported } from '../../contracts/engine-activities.js';
-import { operation, type InputOf, type RunbookGiven, type RunbookSummary } from '../../lib/operation.js';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult } from '../../lib/operation.js';
 import { conflict, invalid, namesOf, notFound } from '../../lib/plan-operation.js';
 import { ONLY_READS } from '../shared/common-steps.js';
 import { settleUpgrade, standbyRescueAdvice } from '../shared/copies/upgrade-switch.js';
@@ -68,9 +68,12 @@ const allowancesOf = (input: Input): FailoverAllowances => ({ primaryIsOff: inpu
  * Fences the old primary, then promotes the most advanced replica, so that there are never two primaries. If a check fails in between,
  * the failover is undone and an operator decides. Writes were already unavailable.
  */
-const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Input>): RunbookSummary => {
+export const listFailover = (
+  { cluster, input, step, forwardStep }: Pick<RunbookGiven<Input>, 'cluster' | 'input' | 'step' | 'forwardStep'>,
+  beforePromotion?: (found: StepResult<{ readonly successorId: string }>) => void,
+): StepResult<{ readonly nodeId: string }> => {
   const old = servingPrimaryOf(cluster);
-  const replicas = replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning);
+  const replicas = possibleSuccessors(cluster);
   // The activities look up returning replicas themselves.
   const replicaIds = replicas.filter(({ status }) => status === 'active').map(({ id }) => id);
   const allowed = allowancesOf(input);
@@ -98,6 +101,7 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
     },
     noUndo: ONLY_READS,
   });
+  beforePromotion?.(found);
 
   // Point of no return: from now on a replica may be writable. Only if its machine is destroyed in this step is the failover undone.
   const promoted = forwardStep('promote', {
@@ -155,15 +159,25 @@ const replacePrimary = ({ cluster, input, step, forwardStep }: RunbookGiven<Inpu
   if (writerOf(cluster) === 'target' && traitsOf(cluster.engine).migration.isFenceReplicated) {
     forwardStep('lift-fence', { title: 'Open the databases, if an interrupted cut-over or roll-back has left them closed.', deadline: '2m', do: ({ migration }) => migration.openSide('target'), skippable: 'by-watcher' });
   }
+  return promoted;
+};
+
+const possibleSuccessors = (cluster: ClusterShape): ClusterNode[] => replicasOf(cluster).filter(({ status, returning }) => status === 'active' || returning);
+
+const replacePrimary = (given: RunbookGiven<Input>): RunbookSummary => {
+  const { cluster, input } = given;
+  const old = servingPrimaryOf(cluster);
+  listFailover(given);
   return {
-    nodesTouched: [old, ...replicas],
+    nodesTouched: [old, ...possibleSuccessors(cluster)],
     writes: 'none',
-    dataAtRisk: dataAtRiskOf(cluster, old, allowed.dataLoss),
+    dataAtRisk: dataAtRiskOf(cluster, old, input.allowDataLoss === true),
     warnings: [
       `The cluster has one replica fewer. When the machine of ${old.name} is reachable again, a repair makes it a replica; ` +
         'if it is permanently lost, remove it and add a node.',
       ...(isCloudProvider(cluster.provider) ? [{ danger: replacementWarning(old) }] : []),
       ...slotWarnings(cluster, false).map(asDanger),
+      ...drillBasis(cluster, 'failover'),
     ],
     undo: `Promote ${old.name} again, once it is back as a replica.`,
   };

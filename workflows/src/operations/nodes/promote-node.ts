@@ -1,10 +1,10 @@
 import {
   findNode, POOL_DRAIN_SECONDS, PROMOTION_LAG_BYTES_MAX, replicasOf, servingPrimaryOf, shardPrimariesOf, topologyOf, type ClusterNode, type ClusterPool,
-  followsPrimary, type EngineTraits, type Refusal,
+  drillBasis, followsPrimary, type ClusterShape, type EngineTraits, type Refusal,
 } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import { NOBODY } from '../../contracts/activity-context.js';
-import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepTools } from '../../lib/operation.js';
+import { operation, type InputOf, type RunbookGiven, type RunbookSummary, type StepResult, type StepTools } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { slotWarnings, whySlotsForbid } from '../../lib/slot-warnings.js';
 import { preferenceWarnings, refuseNeverPromoted } from './set-priority.js';
@@ -82,13 +82,11 @@ type Given = Pick<RunbookGiven<InputOf<typeof PROMOTION_INPUT>>, 'cluster' | 'no
  * route readers to the old primary; the caller does that.
  */
 export const switchOver = ({ cluster, input, node: candidate, step, forwardStep }: Given, how?: 'without-rejoin'): Switchover => {
-  const traits = traitsOf(cluster.engine);
-  const { localTables } = traits;
+  const { localTables } = traitsOf(cluster.engine);
   const old = servingPrimaryOf(cluster);
   const others = replicasOf(cluster).filter((replica) => replica.id !== candidate.id);
   const otherIds = others.map(({ id }) => id);
   const dataLoss = input.allowDataLoss === true;
-  const isPooled = cluster.pool !== undefined;
   const [lists, movesAddress] = [{ cluster, step, forwardStep }, followsPrimary(cluster)];
 
   step('preflight', {
@@ -117,25 +115,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     noUndo: 'Clients are not affected.',
   });
   sendAddressAhead(lists, candidate);
-  step('fence-primary', {
-    title: `${FENCING_TITLES[traits.fencing](old.name)} Check that ${candidate.name} has all of it.`,
-    nodes: [old],
-    deadline: '30s',
-    writes: 'paused',
-    isChained: true,
-    do: async ({ endpoint, engine }) => {
-      // New connections wait for the new primary instead of getting errors from the old one.
-      const told = await (isPooled ? endpoint.holdPooledWrites() : endpoint.routeEndpoint({ writesTo: NOBODY }));
-      return { ...(await engine.fencePrimary(old.id, candidate.id)), ...told };
-    },
-    undo: {
-      title: `Restore ${old.name} as the primary.`,
-      do: async ({ endpoint, engine }) => {
-        await engine.unfencePrimary(old.id);
-        return endpoint.routeEndpoint();
-      },
-    },
-  });
+  fencePrimary(lists, old, candidate);
   step('promote', {
     title: `Make ${candidate.name} the primary.`,
     nodes: [candidate],
@@ -178,7 +158,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
     ...(movesAddress && { movesAddress }),
     nodesTouched: [candidate, old, ...others],
     whenLate: 'undo', // A switchover that hangs must not become an outage.
-    writePauseMs: traits.switchoverPauseMs + (movesAddress ? MOVE_PAUSE_MS : 0),
+    writePauseMs: switchoverPauseOf(cluster, movesAddress),
     dataAtRisk: `${dataLoss && localTables !== undefined ? `All rows of ${localTables}. In other tables, no` : 'No'} acknowledged write: the new primary takes over only once it has everything that ${old.name} wrote.`,
     warnings: [
       `Connections to ${old.name} are closed; clients reconnect through the read-write address.`,
@@ -186,6 +166,7 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
       ...(isHolder(cluster, candidate) && !movesAddress ? [holderWarning(cluster.name, candidate.name)] : []),
       ...slotWarnings(cluster, !dataLoss).map((sentence) => dangerIf(dataLoss, sentence)),
       ...preferenceWarnings(old, candidate),
+      ...drillBasis(cluster, 'switchover'),
     ],
     undo: `Promote ${old.name} again.`,
   };
@@ -219,6 +200,32 @@ export const switchOver = ({ cluster, input, node: candidate, step, forwardStep 
 
   return { ...summary, isUnverified: ({ patched }) => verified.result?.isVerified !== true && patched('no-restart-after-skipped-verify') };
 };
+
+/** Lists the step that ends the old primary's writes, and waits until the candidate has them all. */
+export const fencePrimary = ({ cluster, step }: Pick<Given, 'cluster' | 'step'>, old: ClusterNode, candidate: ClusterNode): StepResult<{ logPosition: string }> =>
+  step('fence-primary', {
+    title: `${FENCING_TITLES[traitsOf(cluster.engine).fencing](old.name)} Check that ${candidate.name} has all of it.`,
+    nodes: [old],
+    deadline: '30s',
+    writes: 'paused',
+    isChained: true,
+    do: async ({ endpoint, engine }) => {
+      // New connections wait for the new primary instead of getting errors from the old one.
+      const told = await (cluster.pool !== undefined ? endpoint.holdPooledWrites() : endpoint.routeEndpoint({ writesTo: NOBODY }));
+      return { ...(await engine.fencePrimary(old.id, candidate.id)), ...told };
+    },
+    undo: {
+      title: `Restore ${old.name} as the primary.`,
+      do: async ({ endpoint, engine }) => {
+        await engine.unfencePrimary(old.id);
+        return endpoint.routeEndpoint();
+      },
+    },
+  });
+
+/** Includes the move of an address that follows the primary. */
+export const switchoverPauseOf = (cluster: ClusterShape, movesAddress: boolean): number =>
+  cluster.drills?.switchover?.durationMs ?? traitsOf(cluster.engine).switchoverPauseMs + (movesAddress ? MOVE_PAUSE_MS : 0);
 
 const holderWarning = (cluster: string, node: string): string =>
   `${node} keeps the endpoint, which would have to move if it is lost. To move it to a replica now: ./holdfast clusters move-endpoint ${cluster}`;

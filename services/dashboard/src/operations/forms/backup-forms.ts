@@ -67,6 +67,10 @@ export const BACKUP_FORMS: Readonly<Record<string, Form>> = {
     intro: 'Restores the backup in a sandbox, starts it and checks it.',
     fields: { backup: { ...BACKUP, fallback: 'The latest' }, fromSecond: { label: 'Verify its copy in the second repository', refusals: ['no-copy'] } },
   },
+  'drills restore': {
+    intro: 'Restores a backup in a sandbox, checks it, and records how long that took. Clients are not affected.',
+    fields: { backup: { ...BACKUP, fallback: 'The latest' }, fromSecond: { label: 'Restore its copy in the second repository', refusals: ['no-copy'] } },
+  },
   'backups delete': {
     intro: 'Permanently deletes this backup.',
     fields: {

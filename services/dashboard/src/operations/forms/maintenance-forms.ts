@@ -18,6 +18,8 @@ const keepsMachines = ({ input, mode }: Situation): boolean => input['offline'] 
 export const MAINTENANCE_FORMS: Readonly<Record<string, Form>> = {
   'clusters reboot': { intro: ({ mode }) => `Reboots all nodes, one at a time${mode.peers ? '' : ', with a single switchover'}.`, fields: ROLLING },
   'clusters update': { intro: 'Installs the newest minor version and security updates, one node at a time, and reboots where needed.', fields: ROLLING },
+  'drills switchover': { intro: 'Makes a replica the primary while a probe writes, and records for how long writes paused.' },
+  'drills failover': { intro: 'Stops the primary once a replica has all its writes, fails over, and records for how long writes were unavailable.' },
   'clusters set-replication': {
     intro: 'Changes whether writes need a replica, while the cluster keeps serving.',
     fields: {

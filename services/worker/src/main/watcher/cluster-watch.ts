@@ -1,13 +1,14 @@
-import { factId, findDriver, type ProviderRegistry } from '@holdfast/activities';
+import { findDriver, type ProviderRegistry } from '@holdfast/activities';
 import {
-  allowForMigration, certificateWarning, grantorIdsOf, healthStream, HEALTHY, holderOf, ignoringLag, isExpected, isHeld, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
-  watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type HealthEvent, type NodeCondition, type NodeFinding,
+  allowForMigration, certificateWarning, grantorIdsOf, HEALTHY, holderOf, ignoringLag, isExpected, isHeld, messageOf, standbyHolderOf, statusWord, traitsOfProvider,
+  watchedNodes, type ClusterEvent, type ClusterNode, type EngineRegistry, type ExistingCluster, type NodeCondition, type NodeFinding,
   mayBeSuccessor, replicasOf, trustVersionOf, type ReaderGate, type RecordedFact, type RunningOperation, type Secrets,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
 import type { KeptReading, NodeReadings } from '@holdfast/infra/read-models';
 import { AddressWatch } from './address-watch.js';
 import type { Admission } from './admission.js';
+import { announce } from './announcement.js';
 import { readJournal } from '../../shared/dispatch-table.js';
 import { DiskWatch } from './disk-watch.js';
 import { LagWatch, type ClusterGauge } from './lag-watch.js';
@@ -23,6 +24,7 @@ import { JobWatch } from './job-watch.js';
 import { SlotWatch } from './slot-watch.js';
 import { PoolWatch, type PoolWatchParts } from './pool-watch.js';
 import { Withholding } from './withholding.js';
+import { WriteWatch } from './write-watch.js';
 
 const INTERVAL_MS = 1_000;
 /** Faster checks just after a primary becomes unreachable, to shorten the outage. */
@@ -30,9 +32,6 @@ const URGENT_INTERVAL_MS = 200;
 const URGENT_MS_MAX = 5_000;
 /** Presenting the epoch runs a command on each machine. */
 const EPOCH_INTERVAL_MS = 60_000;
-/** After a fault, a new condition must last this long to be recorded, so that a flapping node produces only two facts. */
-const HEALTHY_MS_MIN = 10_000;
-const ACTOR = 'system:watcher';
 
 export interface WatchParts extends RemedyParts {
   readonly readings: NodeReadings;
@@ -83,6 +82,7 @@ export class ClusterWatch {
   private readonly jobs = new JobWatch();
   private readonly standby: StandbyWatch;
   private readonly address: AddressWatch;
+  private readonly writes: WriteWatch;
 
   constructor(
     private readonly parts: WatchParts,
@@ -92,6 +92,7 @@ export class ClusterWatch {
   ) {
     this.remedies = new Remedies(parts);
     this.address = new AddressWatch(parts);
+    this.writes = new WriteWatch(parts, clusterNow);
     this.machines = new MachineWatch(parts.providers, () => clusterNow()?.provider);
     this.renewals = new RenewalWatch(this.machines, (nodeId) => this.readings.get(nodeId));
     this.slots = new SlotWatch((cluster, node) => serverAndLogin(parts.secrets, cluster, node), parts.logger);
@@ -121,7 +122,7 @@ export class ClusterWatch {
     }
     await Promise.all([renewals, this.remedies.settled(), this.withholding?.settled(), this.slots.settled()]);
     await this.parts.direct.stop(this.clusterId);
-    for (const probe of [...this.servers.values(), this.standby]) probe.close();
+    for (const probe of [...this.servers.values(), this.standby, this.writes]) probe.close();
     this.machines.keepOnly([]);
   }
 
@@ -158,7 +159,7 @@ export class ClusterWatch {
   }
 
   private resume(stored: readonly KeptReading[]): void {
-    this.readings = new Map(stored.map(({ failoverWaitsFor: _, ...reading }) => [reading.nodeId, reading]));
+    this.readings = new Map(stored.map(({ failoverWaitsFor: _, writeProbe: __, ...reading }) => [reading.nodeId, reading]));
     for (const { nodeId, logBytes } of stored) this.positions.note(nodeId, logBytes);
     this.disks.resume(stored);
   }
@@ -166,6 +167,7 @@ export class ClusterWatch {
   private async lookAtAll(cluster: ExistingCluster): Promise<void> {
     const nodes = watchedNodes(cluster);
     this.standby.update(cluster);
+    this.writes.update(cluster);
     // Not awaited: a slow machine must not delay the checks of its server.
     if (performance.now() - this.epochPresentedAt > EPOCH_INTERVAL_MS) void this.presentEpoch(cluster);
     // Once the primary is lost, do not suppress faults that an operation would explain: the failover needs the replicas' real state.
@@ -179,7 +181,7 @@ export class ClusterWatch {
     let isOurs = true;
     try {
       isOurs = await this.save(cluster, readings);
-      if (isOurs) await this.save(cluster, await Promise.all(readings.map((reading) => this.announce(nodes, reading))));
+      if (isOurs) await this.save(cluster, await Promise.all(readings.map((reading) => announce(this.parts, cluster, reading))));
     } finally {
       // A failure to store readings must not block a failover.
       const withLogs = readings.map((reading) => ({ ...reading, ...this.positions.of(reading.nodeId) }));
@@ -374,24 +376,12 @@ export class ClusterWatch {
   /** Returns false if another worker has taken over watching the cluster. */
   private async save(cluster: ExistingCluster, readings: readonly KeptReading[]): Promise<boolean> {
     this.readings = new Map(readings.map((reading) => [reading.nodeId, reading]));
-    const stored = this.positions.toStore(cluster, readings).map((reading) => ({ ...reading, ...this.remedies.waitOf(reading) }));
+    const stored = this.positions.toStore(cluster, readings)
+      .map((reading) => ({ ...reading, ...this.remedies.waitOf(reading), ...this.writes.of(cluster, reading.nodeId) }));
     const text = JSON.stringify(stored);
     if (text === this.stored) return true;
     const isOurs = await this.parts.readings.save(this.parts.worker, this.clusterId, stored);
     if (isOurs) this.stored = text;
     return isOurs;
-  }
-
-  /** Records what has changed since the last fact about the node. A repeat, by another worker too, has the same id and writes nothing. */
-  private async announce(nodes: readonly ClusterNode[], reading: KeptReading): Promise<KeptReading> {
-    const { nodeId, condition, evidence, since, announced } = reading;
-    const isYoung = this.parts.clock.now().getTime() - Date.parse(since) < HEALTHY_MS_MIN;
-    if (condition === announced || condition === 'unknown' || (announced !== 'healthy' && isYoung)) return reading;
-    const about = { clusterId: this.clusterId, nodeId, name: nodes.find((node) => node.id === nodeId)?.name ?? nodeId, since };
-    const event: HealthEvent = condition === 'healthy' ? { type: 'NodeHealthy', data: about } : { type: 'NodeUnhealthy', data: { ...about, condition, evidence } };
-    const stream = healthStream(this.clusterId);
-    await this.parts.store.append(stream, 'any', [{ id: factId(nodeId, condition, since), ...event, schemaVersion: 1, meta: { actor: ACTOR, correlationId: stream } }]);
-    this.parts.logger.info({ ...about, condition }, condition === 'healthy' ? 'A node is healthy again.' : 'A node is not healthy.');
-    return { ...reading, announced: condition };
   }
 }

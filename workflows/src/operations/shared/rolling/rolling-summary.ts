@@ -1,7 +1,7 @@
 import { topologyOf, type ClusterShape, type Warning, type ClusterNode } from '@holdfast/domain';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { RunbookSummary } from '../../../lib/operation.js';
-import type { Switchover } from '../../nodes/promote-node.js';
+import { switchoverPauseOf, type Switchover } from '../../nodes/promote-node.js';
 import { MOVE_PAUSE_MS, whatClientsDo, withMove } from '../endpoint-steps.js';
 import { peersWarnings } from '../peers-rules.js';
 import { isPrimary, writingMember, type RollingScope, type Turn } from './rolling-order.js';
@@ -31,11 +31,12 @@ type Restarts = (roll: Roll, summary: Rolled) => Partial<Rolled> | undefined;
 /** The pause is the sum of all that one client meets, so of shards only the worst counts. */
 const ofTurns: Restarts = ({ cluster, turns, change }, { warnings, switched }) => {
   const { stops } = change;
-  const { switchoverPauseMs, groupChangePauseMs = 0 } = traitsOf(cluster.engine);
+  const { groupChangePauseMs = 0 } = traitsOf(cluster.engine);
+  const movesAddress = switched?.movesAddress === true;
   const pauseOf = ({ node, successor, movesEndpoint, outage }: Turn): number =>
-    (successor === undefined ? 0 : switchoverPauseMs) +
+    (successor === undefined ? 0 : switchoverPauseOf(cluster, movesAddress)) +
     (node.role === 'member' ? groupChangePauseMs : 0) +
-    (movesEndpoint || (successor !== undefined && switched?.movesAddress === true) ? MOVE_PAUSE_MS : 0) +
+    (movesEndpoint && (successor === undefined || !movesAddress) ? MOVE_PAUSE_MS : 0) +
     (outage === undefined ? 0 : RESTART_MS[stops]);
   const pauseBeside = ({ node: { shard } }: Turn): number => turns.filter(({ node }) => node.shard === shard).reduce((sum, turn) => sum + pauseOf(turn), 0);
   return {
