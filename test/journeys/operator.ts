@@ -78,14 +78,14 @@ export class Operator {
     return body.operation.id;
   }
 
-  /** Confirms the request, and repeats it while an operation that Holdfast has started holds the lock. */
+  /** Confirms the request, and repeats it while an operation that Holdfast has started holds the lock, or a drill waits for a restarted watcher. */
   async request(kind: string, input: object, { cluster = NAME, node }: Subject): Promise<Answer> {
     const { route, confirm, confirmWith } = operationNamed(kind);
     const [method, path] = route.replace('/v1', '').replace('{cluster}', cluster).replace('{node}', String(node)).split(' ');
     const body = { ...input, ...(confirm && { confirm: confirmWith === undefined ? (node ?? cluster) : input[confirmWith] }) };
     for (const deadline = performance.now() + STEP_MS; ; await delay(POLL_MS)) {
       const answer = await this.stack.api.request(method, path, body);
-      if (answer.body.code !== 'cluster-busy' || performance.now() > deadline) return answer;
+      if (!['cluster-busy', 'cluster-not-healthy'].includes(answer.body.code) || performance.now() > deadline) return answer;
     }
   }
 
