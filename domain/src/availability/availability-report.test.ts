@@ -101,6 +101,13 @@ describe('a fault', () => {
     expect(await outages()).toEqual(expected);
   });
 
+  it('names the lost primary even if its replicas were found broken first', async () => {
+    deploy({ replication: 'sync' });
+    [2, 3].forEach((ordinal) => see(100, ordinal, 'replication-broken'));
+    see(101, 1, 'unreachable');
+    expect((await report()).outages).toMatchObject([{ fromMs: 100_000, cause: expect.stringContaining(node(1).name), events: { length: 3 } }]);
+  });
+
   it('before the cluster’s first event is no outage', async () => {
     see(-5, 2, 'unreachable');
     expect(await outages(-10)).toEqual([]);

@@ -15,7 +15,7 @@ export interface Period {
 
 /** A time in which clients could not write. `toMs` is Infinity while no event has ended it. */
 export interface Outage extends Period {
-  /** A sentence. */
+  /** One sentence for each cause. */
   readonly cause: string;
   /** Whether a requested or scheduled operation explains it. */
   readonly isPlanned: boolean;

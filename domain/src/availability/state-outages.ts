@@ -77,7 +77,7 @@ export class StateOutages {
     const obstacle = isMeantForWrites(cluster) ? obstacleOf(cluster, this.faults) : undefined;
     const { busyWith } = cluster;
     const isPlanned = obstacle?.faults.length === 0 && (cluster.status === 'stopped' || (busyWith !== undefined && busyWith.kind !== FAILOVER));
-    if (open !== undefined && obstacle !== undefined && open.isPlanned === isPlanned) return;
+    if (open !== undefined && obstacle !== undefined && open.isPlanned === isPlanned) return void (this.open = alsoFor(open, obstacle));
     if (open !== undefined) this.ended.push({ ...open, toMs: atMs, events: [...open.events, referenceTo(fact)] });
     this.open = obstacle && {
       ...{ fromMs: atMs, toMs: Infinity, cause: obstacle.cause, isPlanned, source: 'state' as const },
@@ -86,6 +86,13 @@ export class StateOutages {
     };
   }
 }
+
+/** One loss can show in several ways, in any order: replicas may be found broken just before their primary is found lost. */
+const alsoFor = (outage: Outage, { cause, faults }: Obstacle): Outage => ({
+  ...outage,
+  cause: outage.cause.includes(cause) ? outage.cause : `${outage.cause} ${cause}`,
+  events: [...outage.events, ...faults.filter(({ id }) => outage.events.every((event) => event.id !== id)).map(referenceTo)],
+});
 
 const obstacleOf = (cluster: ExistingCluster, faults: ReadonlyMap<string, Fault>): Obstacle | undefined => {
   if (cluster.status === 'stopped') return { cause: 'The cluster was stopped.', faults: [] };

@@ -27,6 +27,7 @@ export const LOSSES: readonly Chapter[] = [
       await life.operator.run('repair-cluster');
       // A host may still be booting during that repair.
       await life.settle();
+      if (hasOnePrimary(life.journey)) await holdsSoon(() => expectOutageReported(life, old.name), PATIENCE_MS);
       if (others.length > 0) {
         expect(others.map(({ name }) => name)).toContain((await life.primary()).name);
         await life.operator.run('set-priority', { to: 'normal' }, { node: shunned.name });
@@ -93,4 +94,13 @@ const removeLost = async ({ operator }: Life, { name }: ClusterNode): Promise<vo
   const id = await operator.begin('remove-node', { lost: true }, { node: name });
   const operation = await operator.ended(id);
   if (operation.state !== 'succeeded') throw new OperationFailed(operation);
+};
+
+/** The report ties the crash to its failover, and the outage has ended. The watcher records a recovery only after some seconds. */
+const expectOutageReported = async ({ operator }: Life, primary: string): Promise<void> => {
+  const { outages, until } = await operator.get('/availability');
+  const outage = outages.findLast(({ operationIds }) => operationIds.some((id: string) => id.startsWith('fail-over-cluster.')));
+  expect(outage).toMatchObject({ isPlanned: false, cause: expect.stringContaining(primary) });
+  expect(outage.events.map(({ type }) => type)).toEqual(expect.arrayContaining(['NodeUnhealthy', 'StepCompleted']));
+  expect(outages.filter(({ to }) => to === until)).toEqual([]);
 };
