@@ -101,7 +101,10 @@ const Contents = ({ report }: { report: Report }): ReactNode => {
           Outcome: ({ outcome }) => <State look={outcome === 'succeeded' ? 'good' : 'bad'}>{outcome}</State>,
           Drill: ({ drill, operationId, problem }) => (
             <>
-              <Link underline="always" to={`/operations/${operationId}`}>{inWords(drill)}</Link> {problem !== undefined && <Sentence>{problem}</Sentence>}
+              <Link underline="always" to={`/operations/${operationId}`}>
+                {inWords(drill)}
+              </Link>{' '}
+              {problem !== undefined && <Sentence>{problem}</Sentence>}
             </>
           ),
         }}

@@ -40,7 +40,11 @@ const DrillRow = ({ cluster, drill }: { cluster: Cluster; drill: Drill }): React
       'Not measured yet.'
     ) : (
       <>
-        {MEASURED[drill]} <Link underline="always" to={`/operations/${last.operationId}`}>{showDuration(last.durationMs)}</Link>, <Time at={last.at} />
+        {MEASURED[drill]}{' '}
+        <Link underline="always" to={`/operations/${last.operationId}`}>
+          {showDuration(last.durationMs)}
+        </Link>
+        , <Time at={last.at} />
       </>
     );
   return (
