@@ -359,6 +359,9 @@ export const FAILOVER = 'fail-over-cluster';
 export const ENDPOINT_REPLACEMENT = 'replace-endpoint';
 export const REPAIR = 'repair-cluster';
 
+/** Operations that do not wait for a cloud to move the address. The watcher finishes their moves. */
+export const RECOVERIES: readonly string[] = [FAILOVER, DRILL_OPERATIONS.failover, ENDPOINT_REPLACEMENT];
+
 /** Operations that others have to make way for, or take into account. */
 export const DELETION = 'delete-cluster';
 export const RELEASE = 'release-cluster';

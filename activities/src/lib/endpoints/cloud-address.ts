@@ -1,6 +1,6 @@
 // A cloud moves the floating address by a call that may be slow or fail. The watcher finishes what is left here: see AddressWatch in the worker.
 import { setTimeout as delay } from 'node:timers/promises';
-import { CloudRefused, CloudUnavailable, ENDPOINT_REPLACEMENT, FAILOVER, holderOf } from '@holdfast/domain';
+import { CloudRefused, CloudUnavailable, holderOf, RECOVERIES } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Context } from '@temporalio/activity';
 import { endpointIdOf, endpointMachine, type ClusterAccess, type OpenCluster } from '../cluster/cluster-access.js';
@@ -13,8 +13,8 @@ const LOOK_EVERY_MS = 500;
 
 export const hasCloudAddress = ({ cluster, provider }: OpenCluster): boolean => cluster.endpoint?.isMoving === true && provider.reserveAddress !== undefined;
 
-/** Whether the operation answers a loss, and so must end although the address has not arrived. */
-export const isRecovering = ({ cluster }: OpenCluster): boolean => [FAILOVER, ENDPOINT_REPLACEMENT].includes(cluster.busyWith?.kind ?? '');
+/** Whether the operation answers a loss or drills that, and so must end although the address has not arrived. */
+export const isRecovering = ({ cluster }: OpenCluster): boolean => RECOVERIES.includes(cluster.busyWith?.kind ?? '');
 
 const hold = async (open: OpenCluster): Promise<void> => {
   const machine = await endpointMachine(open);

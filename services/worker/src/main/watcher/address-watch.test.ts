@@ -37,8 +37,8 @@ const astray = async (...later: ClusterEvent[]) => {
 };
 
 describe('the floating address of a cloud', () => {
-  it('is moved when the API is back, with growing pauses until then', async () => {
-    const { world, until } = await astray(heldBy(3), acceptedOperation('op', 'fail-over-cluster'));
+  it.each(['fail-over-cluster', 'drill-failover'])('is moved during %s when the API is back, with growing pauses until then', async (kind) => {
+    const { world, until } = await astray(heldBy(3), acceptedOperation('op', kind));
     world.isDown = true;
     expect(await until(150)).toContain('The API is down.');
     world.isDown = false;

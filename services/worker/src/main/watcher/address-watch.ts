@@ -6,6 +6,7 @@ import {
   holderOf,
   MachineUnreachable,
   messageOf,
+  RECOVERIES,
   statusWord,
   type EventStore,
   type ExistingCluster,
@@ -13,7 +14,6 @@ import {
   type Provider,
 } from '@holdfast/domain';
 import { presentEpoch } from '@holdfast/infra/providers';
-import { failOverCluster, replaceEndpoint } from '@holdfast/workflows/operations';
 import type { Logger } from 'pino';
 
 const CONNECT_MS = 1_000;
@@ -106,7 +106,7 @@ interface Attempts {
 const placeOf = (cluster: ExistingCluster): string | undefined => {
   const { status, endpoint, busyWith } = cluster;
   if (status !== 'running' || endpoint?.isMoving !== true || ['stopping', 'deleting'].includes(statusWord(cluster))) return undefined;
-  const isPlanned = endpoint.isPending === true && busyWith !== undefined && ![failOverCluster.name, replaceEndpoint.name].includes(busyWith.kind);
+  const isPlanned = endpoint.isPending === true && busyWith !== undefined && !RECOVERIES.includes(busyWith.kind);
   // A former holder may have answered until it was closed.
   return isPlanned ? undefined : [endpoint.machineId, ...(endpoint.formerHolderIds ?? [])].join();
 };
