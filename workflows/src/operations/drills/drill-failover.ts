@@ -26,7 +26,8 @@ export const drillFailover = operation({
   duringMigration: 'never',
   input: {},
   withReadings: onlyIfHealthy,
-  refuse: ({ cluster }) => refuseProbed(cluster, 'failover') ?? refuseSoleCopy(cluster) ?? eligibleOf(cluster).map(refuseInspected).find(Boolean),
+  refuse: ({ cluster }) =>
+    refuseProbed(cluster, 'failover') ?? refuseSoleCopy(cluster) ?? refuseDrained(cluster) ?? eligibleOf(cluster).map(refuseInspected).find(Boolean),
   whyNotNow: ({ cluster }, seen) =>
     eligibleOf(cluster)
       .map(({ id }) => whySlotsForbid({ cluster, input: { nodeId: id } }, seen))
@@ -66,6 +67,12 @@ export const drillFailover = operation({
 
 /** The failover chooses among these. */
 const eligibleOf = (cluster: ClusterShape): ClusterNode[] => replicasOf(cluster).filter(mayBePromoted);
+
+/** A failover may promote a drained node, whose machine may be about to go down. */
+const refuseDrained = (cluster: ClusterShape): Refusal | undefined => {
+  const node = eligibleOf(cluster).find(({ drained }) => drained === true);
+  return node && conflict('node-drained', `${node.name} is drained, and a failover could promote it. First run ./holdfast nodes undrain ${node.name}`);
+};
 
 /** After a failover, a successor without a replica commits alone, which a synchronous cluster has promised not to do. */
 const refuseSoleCopy = (cluster: ClusterShape): Refusal | undefined => {

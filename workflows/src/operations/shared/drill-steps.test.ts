@@ -24,6 +24,7 @@ it.each<[string, string, Partial<DeployClusterInput>, readonly ClusterEvent[]]>(
   ['drill-switchover', 'migration-running', {}, MIGRATION.slice(0, 4)],
   ['drill-failover', 'no-drill-here', { engine: 'valkey', mode: 'sharded', nodes: 6 }, []],
   ['drill-failover', 'data-at-risk', { nodes: 2, replication: 'sync' }, []],
+  ['drill-failover', 'node-drained', {}, [{ type: 'NodeDrained', data: about(3) }]],
   ['drill-failover', 'inspection-runs', {}, [{ type: 'InspectionStarted', data: { ...about(3), port: 5452 } }]],
 ])('%s is refused with %s', (kind, code, shape, more) => {
   expect(resultOf(kind, more, shape)).toMatchObject({ planned: false, refusal: { code } });
