@@ -19,6 +19,8 @@ type Nodes = Pick<ClusterShape, 'nodes'>;
 
 /** Prices and estimates may drift by this share. */
 const TOLERANCE = 0.1;
+/** A pause may also grow by this much, since drills measure short ones with more noise than that share. */
+const PAUSE_NOISE_MS = 1_000;
 
 export const riskOf = (plan: Plan, { nodes }: Nodes): PlanRisk => {
   const names = new Set([...plan.nodesTouched, ...nodes.map(({ name }) => name)]);
@@ -41,7 +43,8 @@ export const whyRiskier = (agreed: PlanRisk, plan: Plan, cluster: Nodes): string
   const now = riskOf(plan, cluster);
   const exceeds = (name: 'writePauseMs' | 'perMonthMicros'): boolean => now[name] > Math.max(0, agreed[name]) * (1 + TOLERANCE);
   if (now.stopsWrites && !agreed.stopsWrites) return 'Clients could not write while it runs.';
-  if (exceeds('writePauseMs')) return `Writes would pause for ${now.writePauseMs / 1000} s instead of ${agreed.writePauseMs / 1000} s.`;
+  const isNoise = agreed.writePauseMs > 0 && now.writePauseMs <= agreed.writePauseMs + PAUSE_NOISE_MS;
+  if (exceeds('writePauseMs') && !isNoise) return `Writes would pause for ${now.writePauseMs / 1000} s instead of ${agreed.writePauseMs / 1000} s.`;
   if (exceeds('perMonthMicros')) return `It would cost over ${TOLERANCE * 100} % more.`;
   const told = [`Data at risk: ${plan.dataAtRisk}`, ...plan.warnings.map((warning) => `New warning: ${warning}`)];
   return told[now.sentences.findIndex((sentence) => !agreed.sentences.includes(sentence))];

@@ -137,6 +137,16 @@ describe('a new plan', () => {
     [{ dataAtRisk: 'All.' }, expect.stringContaining('at risk: All.')],
     [{ warnings: ['One node is left.'] }, expect.stringContaining('warning: One node is left.')],
   ])('with %j: %s', (change, why) => expect(whyRiskier(riskOf(agreed, cluster), { ...agreed, ...change }, cluster)).toEqual(why));
+
+  it.each([
+    [180, 1_180],
+    [60_000, 66_000],
+    [0, 0],
+  ])('may lengthen a pause of %d ms to %d ms, and no further', (agreedMs, limitMs) => {
+    const risk = riskOf({ ...agreed, expectedWritePauseMs: agreedMs }, cluster);
+    const why = (expectedWritePauseMs: number): string | undefined => whyRiskier(risk, { ...agreed, expectedWritePauseMs }, cluster);
+    expect([why(limitMs), why(limitMs + 1)]).toEqual([undefined, expect.stringContaining('Writes would pause')]);
+  });
 });
 
 it('an operation that has not started is an alert for three days', () => {
