@@ -120,11 +120,13 @@ export const expiryOf = (cluster: ExistingCluster): string | undefined => {
   return expiry && new Date(dueOf(cluster, expiry).startMs).toISOString();
 };
 
-/** Why nothing that is scheduled starts right now. */
-export const whyHeld = (cluster: ExistingCluster, now: Date): string | undefined => {
+/** Why nothing that is scheduled, or nothing of this origin, starts right now. */
+export const whyHeld = (cluster: ExistingCluster, now: Date, origin?: ScheduleOrder['origin']): string | undefined => {
   const { name, busyWith, backupWork } = cluster;
+  // A restore drill has only the backup lock, and drills would distort each other's times.
+  const drill = origin === 'auto-drill' && backupWork?.kind === DRILL_OPERATIONS.restore ? backupWork : undefined;
   // A backup that was scheduled before a change is meant to precede it.
-  const running = busyWith ?? (backupWork && findScheduled(cluster, backupWork.operationId));
+  const running = busyWith ?? drill ?? (backupWork && findScheduled(cluster, backupWork.operationId));
   if (running !== undefined) return `Cluster ${name} is busy with ${running.kind}.`;
   const resting = [cluster, ...cluster.nodes].find(({ id }) => maintenanceOf(cluster, id, now) !== undefined);
   return resting && `${resting.name} is in maintenance mode.`;

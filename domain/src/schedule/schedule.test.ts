@@ -237,6 +237,22 @@ describe('recurring drills', () => {
     expect(apply(decideWindow({ ...cluster, engine: 'mariadb', mode: 'multi-primary' }, DRILLING))).toBe('no-drill-here');
   });
 
+  it.each([
+    ['drill-switchover', 'scheduled'],
+    ['drill-restore', 'scheduled'],
+    ['drill-failover', 'by hand'],
+    ['drill-restore', 'by hand'],
+  ])('wait for %s, %s', (kind, how) => {
+    if (how === 'scheduled') schedule(kind);
+    record(acceptedOperation(kind, kind));
+    expect(whyHeld(cluster, new Date(nowMs), 'auto-drill')).toContain(`busy with ${kind}`);
+  });
+
+  it('do not wait for a verification, and nothing else waits for a restore drill that was started by hand', () => {
+    const why = (kind: string, origin: ScheduleOrder['origin']): unknown => whyHeld({ ...cluster, backupWork: { operationId: 'op', kind } }, new Date(nowMs), origin);
+    expect([why('verify-backup', 'auto-drill'), why('drill-restore', 'request')]).toEqual([undefined, undefined]);
+  });
+
   it('are counted for each kind, however many operations follow, and only the one that is switched off is cancelled', () => {
     apply(decideWindow(cluster, DRILLING));
     nowMs = OPENS;

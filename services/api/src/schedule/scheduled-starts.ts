@@ -162,9 +162,9 @@ const withoutNotesOnCopy = ({ plan, request, clusterName }: PlannedOperation, so
 };
 
 /** Called with the version of the cluster at which the operation is appended, so a cancellation or a moved window cannot be overlooked. */
-const requireDue = (cluster: Cluster, { id }: ScheduledOperation, now: Date): void => {
+const requireDue = (cluster: Cluster, { id, origin }: ScheduledOperation, now: Date): void => {
   const entry = cluster.status === 'absent' ? undefined : findScheduled(cluster, id);
   const isDue = cluster.status !== 'absent' && entry?.state === 'waiting' && dueOf(cluster, entry).startMs <= now.getTime();
-  const why = isDue ? whyHeld(cluster, now) : 'Its schedule has changed.';
+  const why = isDue ? whyHeld(cluster, now, origin) : 'Its schedule has changed.';
   if (why !== undefined) throw new Problem(409, NOT_NOW, why);
 };
