@@ -8822,6 +8822,11 @@ export interface components {
             at: string;
             /** @description How long clients could not write, or how long the restore took. */
             durationMs: number;
+            /**
+             * @description The allowlist kept the probe from the endpoint, so it wrote to the primary.
+             * @enum {boolean}
+             */
+            isDirect?: true;
             operationId: string;
         };
         Member: {

@@ -199,17 +199,20 @@ it('the switchover of a synchronous pair lasts until the former primary may ackn
 });
 
 describe('a drill', () => {
-  it('counts as its probe has measured, and hides no fault', async () => {
+  it.each([
+    ['as its probe has measured', {}, '103-105 planned'],
+    ['with its steps if its probe bypassed the endpoint', { isDirect: true }, '102-106 planned'],
+  ] as const)('counts %s, and hides no fault', async (_, path, planned) => {
     accept(100, 'drill-switchover', SWITCHOVER);
     journal('drill-switchover', [102, 'StepStarted', 'fence'], [106, 'StepCompleted', 'promote']);
     see(110, 1, 'unreachable');
     see(112, 1, 'healthy');
     const gaps = [{ from: iso(103), to: iso(105) }];
-    record(120, { type: 'DrillCompleted', data: { clusterId, drill: 'switchover', durationMs: 2000, gaps, isDirect: true } }, 'drill-switchover');
+    record(120, { type: 'DrillCompleted', data: { clusterId, drill: 'switchover', durationMs: 2000, gaps, ...path } }, 'drill-switchover');
     end(121, 'drill-switchover');
-    expect(await outages()).toEqual(['103-105 planned', '110-112 unplanned']);
+    expect(await outages()).toEqual([planned, '110-112 unplanned']);
     expect((await report()).drills).toMatchObject([
-      { drill: 'switchover', outcome: 'succeeded', durationMs: 2000, isDirect: true, events: [{ type: 'DrillCompleted' }, { type: 'OperationSucceeded' }] },
+      { drill: 'switchover', outcome: 'succeeded', durationMs: 2000, ...path, events: [{ type: 'DrillCompleted' }, { type: 'OperationSucceeded' }] },
     ]);
   });
 

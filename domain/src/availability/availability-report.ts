@@ -118,7 +118,7 @@ class History {
 
 type End = Extract<ClusterEvent, { type: keyof typeof OPERATION_OUTCOMES }>;
 
-/** What a probe has measured replaces what its drill's steps suggest. */
+/** What a probe has measured replaces what its drill's steps suggest. One that bypassed the endpoint has missed its part, so it only adds to them. */
 const withMeasured = (outages: readonly Outage[], results: readonly RecordedFact<DrillCompleted>[]): Outage[] => {
   const measured = results.flatMap((fact) =>
     (fact.data.gaps ?? []).map(({ from, to }): Outage => ({
@@ -127,7 +127,7 @@ const withMeasured = (outages: readonly Outage[], results: readonly RecordedFact
       events: [referenceTo(fact)],
     })),
   );
-  const probed = new Set(measured.flatMap(({ operationIds }) => operationIds));
+  const probed = new Set(results.filter(({ data }) => data.gaps !== undefined && !data.isDirect).map(({ meta }) => meta.correlationId));
   return [...measured, ...outages.filter(({ isPlanned, operationIds }) => !isPlanned || !operationIds.some((id) => probed.has(id)))];
 };
 

@@ -33,7 +33,9 @@ const MEASURED: Readonly<Record<DrillKind, string>> = {
 /** Tells the reader of a plan what the last drill of this kind has measured. Empty before the first. */
 export const drillBasis = ({ drills }: Pick<ClusterShape, 'drills'>, drill: DrillKind): Warning[] => {
   const measured = drills?.[drill];
-  return measured === undefined ? [] : [{ basis: `In the drill of ${measured.at.slice(0, 10)}, ${MEASURED[drill]} for ${inSeconds(measured.durationMs)}.` }];
+  if (measured === undefined) return [];
+  const path = measured.isDirect ? ' Its probe bypassed the endpoint, so clients may wait longer.' : '';
+  return [{ basis: `In the drill of ${measured.at.slice(0, 10)}, ${MEASURED[drill]} for ${inSeconds(measured.durationMs)}.${path}` }];
 };
 
 export const inSeconds = (ms: number): string => `${(ms / 1000).toFixed(ms < 10_000 ? 2 : 0)} s`;

@@ -6,7 +6,7 @@ export { DRILL_KINDS, DRILL_OPERATIONS, type DrillKind } from '../grammar/terms.
 /** Whether the operation runs under the watcher's write probe. */
 export const isProbedDrill = (kind: string | undefined): boolean => kind === DRILL_OPERATIONS.switchover || kind === DRILL_OPERATIONS.failover;
 
-export interface MeasuredDrill {
+export interface MeasuredDrill extends Pick<DrillResult, 'isDirect'> {
   /** How long clients could not write, or how long the restore took. */
   readonly durationMs: number;
   readonly at: string;
@@ -43,6 +43,7 @@ export interface DrillCompleted {
 /** A drill that was not measured leaves the earlier measurement in place. */
 export const withDrill = <C extends { readonly drills?: MeasuredDrills }>(
   cluster: C,
-  { data: { drill, durationMs } }: DrillCompleted,
-  { at, operationId }: Omit<MeasuredDrill, 'durationMs'>,
-): C => (durationMs === undefined ? cluster : { ...cluster, drills: { ...cluster.drills, [drill]: { durationMs, at, operationId } } });
+  { data: { drill, durationMs, isDirect } }: DrillCompleted,
+  { at, operationId }: Pick<MeasuredDrill, 'at' | 'operationId'>,
+): C =>
+  durationMs === undefined ? cluster : { ...cluster, drills: { ...cluster.drills, [drill]: { durationMs, at, operationId, ...(isDirect && { isDirect }) } } };

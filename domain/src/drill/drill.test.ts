@@ -29,6 +29,12 @@ describe('a cluster', () => {
     ]);
   });
 
+  it('remembers that a probe bypassed the endpoint, and plans say so', () => {
+    const cluster = after(existing(...servingCluster()), 'first', completed('switchover', { durationMs: 412, isDirect: true }));
+    expect(cluster.drills?.switchover).toMatchObject({ isDirect: true });
+    expect(drillBasis(cluster, 'switchover')).toEqual([{ basis: expect.stringMatching(/0\.41 s\. .*bypassed the endpoint/) }]);
+  });
+
   it('takes the result of a restore drill while a failover has the lock, and of no drill that has ended', () => {
     const cluster = existing(...servingCluster(), acceptedOperation('drill', 'drill-restore'), acceptedOperation('failover', 'fail-over-cluster'));
     const event = completed('restore', { durationMs: 1 });

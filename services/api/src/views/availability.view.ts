@@ -9,6 +9,7 @@ const measured = z
     durationMs: z.int().meta({ description: 'How long clients could not write, or how long the restore took.' }),
     at: z.iso.datetime(),
     operationId: z.string(),
+    isDirect: z.literal(true).optional().meta({ description: 'The allowlist kept the probe from the endpoint, so it wrote to the primary.' }),
   })
   .meta({ id: 'MeasuredDrill' })
   .optional();

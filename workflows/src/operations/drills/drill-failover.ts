@@ -7,6 +7,7 @@ import { listFailover } from '../failover/fail-over-cluster.js';
 import { fencePrimary, refuseInspected } from '../nodes/promote-node.js';
 import { ONLY_READS } from '../shared/common-steps.js';
 import { beginDrill, candidateOf, endDrill, onlyIfHealthy, refuseProbed } from '../shared/drill-steps.js';
+import { isHolder, MOVE_PAUSE_MS } from '../shared/endpoint-steps.js';
 
 /** The estimate before the first drill: what stopping the server and choosing a successor add to a switchover. */
 const BEYOND_SWITCHOVER_MS = 4_000;
@@ -53,7 +54,7 @@ export const drillFailover = operation({
     return {
       nodesTouched: cluster.nodes,
       whenLate: 'undo',
-      writePauseMs: cluster.drills?.failover?.durationMs ?? traitsOf(cluster.engine).switchoverPauseMs + BEYOND_SWITCHOVER_MS,
+      writePauseMs: pauseOf(cluster, old),
       dataAtRisk: `No acknowledged write: a replica takes over only once it has everything that ${old.name} wrote.`,
       warnings: [
         `The server of ${old.name} is stopped. Its connections are closed; clients reconnect through the read-write address.`,
@@ -64,6 +65,13 @@ export const drillFailover = operation({
     };
   },
 });
+
+/** A probe that bypassed the endpoint has not seen the address move. */
+const pauseOf = (cluster: ClusterShape, old: ClusterNode): number => {
+  const measured = cluster.drills?.failover;
+  if (measured === undefined) return traitsOf(cluster.engine).switchoverPauseMs + BEYOND_SWITCHOVER_MS;
+  return measured.durationMs + (measured.isDirect && isHolder(cluster, old) ? MOVE_PAUSE_MS : 0);
+};
 
 /** The failover chooses among these. */
 const eligibleOf = (cluster: ClusterShape): ClusterNode[] => replicasOf(cluster).filter(mayBePromoted);

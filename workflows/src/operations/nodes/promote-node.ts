@@ -223,9 +223,12 @@ export const fencePrimary = ({ cluster, step }: Pick<Given, 'cluster' | 'step'>,
     },
   });
 
-/** Includes the move of an address that follows the primary. */
-export const switchoverPauseOf = (cluster: ClusterShape, movesAddress: boolean): number =>
-  cluster.drills?.switchover?.durationMs ?? traitsOf(cluster.engine).switchoverPauseMs + (movesAddress ? MOVE_PAUSE_MS : 0);
+/** Includes the move of an address that follows the primary, which only a probe through the endpoint has measured. */
+export const switchoverPauseOf = (cluster: ClusterShape, movesAddress: boolean): number => {
+  const measured = cluster.drills?.switchover;
+  if (measured !== undefined && !measured.isDirect) return measured.durationMs;
+  return (measured?.durationMs ?? traitsOf(cluster.engine).switchoverPauseMs) + (movesAddress ? MOVE_PAUSE_MS : 0);
+};
 
 const holderWarning = (cluster: string, node: string): string =>
   `${node} keeps the endpoint, which would have to move if it is lost. To move it to a replica now: ./holdfast clusters move-endpoint ${cluster}`;

@@ -1,5 +1,15 @@
-import { riskOf, whyRiskier, type ClusterEvent, type DeployClusterInput, type DrillKind, type OperationPlan, type PlanReview } from '@holdfast/domain';
+import {
+  riskOf,
+  whyRiskier,
+  type ClusterEvent,
+  type DeployClusterInput,
+  type DrillKind,
+  type DrillResult,
+  type OperationPlan,
+  type PlanReview,
+} from '@holdfast/domain';
 import { CLUSTER_ID as clusterId, existing, MIGRATION, node, servingCluster, STANDBY } from '../../../../domain/src/cluster/cluster.test-support.js';
+import { onNodes, onPrimary } from '../../../../domain/src/cluster/endpoint.test-support.js';
 import { planOperation, type PlanResult } from '../index.js';
 
 const CONTEXT = { clusterId, generation: 1, offer: { engineVersions: [] } };
@@ -48,6 +58,15 @@ it.each<[string, DrillKind]>([
 ])('%s expects the pause that a %s drill has measured, and says so', (kind, drill) => {
   expect(planOf(kind).expectedWritePauseMs).not.toBe(321);
   expect(planOf(kind, [measured(drill, 321)])).toMatchObject({ expectedWritePauseMs: 321, notes: expect.arrayContaining([expect.stringContaining('0.32 s')]) });
+});
+
+it.each<[string, DrillKind]>([
+  ['promote-node', 'switchover'],
+  ['drill-failover', 'failover'],
+])('%s adds the move of the address to a %s drill only if its probe bypassed the endpoint', (kind, drill) => {
+  const pauseOf = (endpoint: readonly ClusterEvent[], result: DrillResult): number =>
+    planOf(kind, [...endpoint, { type: 'DrillCompleted', data: { clusterId, drill, durationMs: 321, ...result } }]).expectedWritePauseMs;
+  expect([pauseOf(onPrimary(), {}), pauseOf(onPrimary(), { isDirect: true }), pauseOf(onNodes(3), { isDirect: true })]).toEqual([321, 2_321, 321]);
 });
 
 it('a measurement stops a scheduled switchover only if the pause is longer than was agreed', () => {
