@@ -16,6 +16,7 @@ const RESTING = { [SOUND.id]: { until: '2027-02-01T00:00:00Z', by: 'ann', at: ''
 const FAR_BEHIND = [1, 2, 3].map((at) => ({ ...faulty(at, at === 1 ? 'healthy' : 'lagging'), logBytes: at === 1 ? 1000 : 0 }));
 const FORMER = { ...SOUND.nodes[0]!, id: 'former', name: 'former' };
 const SWITCHED = { ...SOUND, endpoint: { ...SOUND.endpoint, machineId: FORMER.id }, upgrade: {}, aside: { nodes: [FORMER] } } as unknown as ExistingCluster;
+const DRILL = { durationMs: 1_500, at: '', operationId: 'drill' };
 const GROUP = deployed({ engine: 'mariadb', mode: 'multi-primary' });
 const SHARDS = deployed({ engine: 'valkey', mode: 'sharded', nodes: 6 });
 const KAFKA = deployed({ engine: 'kafka', mode: 'multi-primary' });
@@ -33,6 +34,8 @@ describe('a cluster with one primary', () => {
   it.each<Row>([
     ['a replica', SOUND, [2], {}, /^continue - nothing nobody/],
     ['its primary', SOUND, [1], {}, /^pause 3200 nothing nobody: .*A replica takes over.*unlogged/],
+    ['its primary, after a drill', { ...SOUND, drills: { failover: DRILL } }, [1], {}, /^pause 4100 /],
+    ['its primary, after a drill that bypassed the endpoint', { ...SOUND, drills: { failover: { ...DRILL, isDirect: true } } }, [1], {}, /^pause 3200 /],
     ['its primary, in MariaDB', { ...SOUND, engine: 'mariadb' }, [1], {}, /^pause 3000 nothing/],
     ['its primary, in Valkey', { ...SOUND, engine: 'valkey' }, [1], {}, /^pause 3200 recent-writes/],
     ['an asynchronous primary', ASYNC, [1], {}, /^pause 3200 recent-writes nobody/],

@@ -43,8 +43,14 @@ const withoutPrimary = (aftermath: Aftermath, primary: ClusterNode, lost: NodeRe
     const byHand = `Switch it off, and run ./holdfast clusters fail-over ${cluster.name} --primary-is-off.`;
     return stops(`${cause} No lease would stop it, so it may still serve. ${byHand}`, `Run: ./holdfast clusters replace-endpoint ${cluster.name}`);
   }
-  const pauseMs = failoverTrigger(cluster, readings).afterMs + fencingMs + searchMsOf(aftermath) + spec.traits.switchoverPauseMs;
+  const pauseMs = failoverTrigger(cluster, readings).afterMs + fencingMs + searchMsOf(aftermath) + takeoverMsOf(aftermath);
   return byHoldfast(aftermath, { writes: 'pause', pauseMs, detail: `${cause} A replica takes over.` }, cause);
+};
+
+/** A drill measures what follows the detection and the fencing, unless its probe bypassed the endpoint. */
+const takeoverMsOf = ({ spec, cluster }: Aftermath): number => {
+  const measured = cluster.drills?.failover;
+  return measured === undefined || measured.isDirect ? spec.traits.switchoverPauseMs : measured.durationMs;
 };
 
 /** What the failover's own check would say, once the watcher has started it. */
