@@ -2,7 +2,8 @@ import type { CertificateIssuer, ControlPlaneMembers } from '@holdfast/domain';
 import type {
   BackupActivities, BackupInspectionActivities, ClusterActivities, EndpointActivities, EngineActivities, GroupActivities, JournalActivities, MachineActivities,
   ChainJournalActivities, ConversionActivities, MigrationActivities, PeersActivities, PoolActivities, RehearsalActivities, ShardActivities, UpgradeActivities,
-  DrillActivities, StandbyActivities,
+  DrillActivities, SchemaActivities, SchemaChangeActivities, SchemaRehearsalActivities,
+  StandbyActivities,
 } from '@holdfast/workflows/contracts';
 import { BackupInspectionActivitiesOnDriver } from './backup-inspection.activities.js';
 import { BackupCopying } from './backup-copy.activities.js';
@@ -43,6 +44,8 @@ import { PoolActivitiesOnDriver } from './pool.activities.js';
 import { QuorumActivities } from './quorum.activities.js';
 import { RecoveryActivities } from './recovery.activities.js';
 import { RehearsalActivitiesOnDriver } from './rehearsal.activities.js';
+import { SchemaChangeOnPrimary } from './schema-change.activities.js';
+import { SchemaRehearsalOnCopy } from './schema-rehearsal.activities.js';
 import { ReleaseActivitiesOnHosts } from './release.activities.js';
 import { ReplicationActivities } from './replication.activities.js';
 import { ReplicationModeActivitiesOnDriver } from './replication-mode.activities.js';
@@ -86,7 +89,7 @@ export { observeMigration } from './migration.activities.js';
 /** Every activity that workflows may call. */
 export type AllActivities = JournalActivities & ChainJournalActivities & BackupActivities & ClusterActivities & MachineActivities & EngineActivities &
   GroupActivities & PeersActivities & ShardActivities & EndpointActivities & MigrationActivities & UpgradeActivities & RehearsalActivities &
-  StandbyActivities & DrillActivities;
+  SchemaActivities & StandbyActivities & DrillActivities;
 
 export interface ActivityPorts extends BackupPorts, UpdatePorts, Pick<MigrationPorts, 'migrations' | 'whyNotSource'> {
   readonly certificates: CertificateIssuer;
@@ -130,6 +133,8 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<UpgradeActivities>(new UpgradeActivitiesOnDriver(clusters, ports)),
     ...methodsOf<RehearsalActivities>(new RehearsalActivitiesOnDriver(clusters, store)),
     ...methodsOf<DrillActivities>(new DrillActivitiesOnWatcher(ledger, watches)),
+    ...methodsOf<SchemaRehearsalActivities>(new SchemaRehearsalOnCopy(clusters)),
+    ...methodsOf<SchemaChangeActivities>(new SchemaChangeOnPrimary(clusters, ports)),
     ...methodsOf<Pick<StandbyActivities, keyof FollowingActivities>>(following),
     ...methodsOf<Pick<StandbyActivities, keyof SiteSwitchActivities>>(new SiteSwitchActivities(clusters, watches, following)),
     ...methodsOf<GroupActivities>(new GroupActivitiesOnDriver(clusters, watches)),

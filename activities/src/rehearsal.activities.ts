@@ -1,36 +1,21 @@
 import {
-  CLUSTER_FOLD,
   clusterStream,
-  comparePlans,
   DuplicateFact,
-  primaryOf,
   rehearsalReference,
-  secretPrefix,
   STATEMENT_VERDICTS,
   type DeployClusterInput,
-  type EngineNode,
   type EventStore,
-  type ExistingCluster,
-  type ExpensiveStatement,
   type OperationEvent,
   type RecordedFact,
   type RehearsalFindings,
-  type StatementPlan,
   type Told,
 } from '@holdfast/domain';
 import type { RehearsalActivities, StepContext } from '@holdfast/workflows/contracts';
-import { engineNode, ensureCredentials, findAuthority, type ClusterAccess } from './lib/cluster/cluster-access.js';
+import type { ClusterAccess } from './lib/cluster/cluster-access.js';
 import { factId } from './lib/cluster/cluster-ledger.js';
-import { partOf } from './lib/cluster/engine-drivers.js';
-import { problemOf } from './lib/calls/failures.js';
-import { cancellationSignal } from './lib/calls/poll.js';
+import { comparedQueries, findSource, keepExpensiveQueries, keepPlans } from './lib/copies/expensive-queries.js';
 import { openUpgrade, upgradeJobOf, upgradeNodesOf } from './lib/copies/upgrade-job.js';
 import { expectPassed, listed } from './lib/copies/upgrade-findings.js';
-
-const STATEMENTS_MAX = 50;
-
-/** Destroyed with the copy. */
-const workReference = ({ clusterId }: StepContext, what: 'statements' | 'plans'): string => `${secretPrefix(clusterId)}rehearsed-${what}`;
 
 export class RehearsalActivitiesOnDriver implements RehearsalActivities {
   constructor(
@@ -39,24 +24,11 @@ export class RehearsalActivitiesOnDriver implements RehearsalActivities {
   ) {}
 
   async beginRehearsal(context: StepContext, sourceId: string): Promise<Told> {
-    const { secrets } = this.clusters;
-    const { engine, provider } = await this.clusters.open(context);
-    const cluster = await findSource(this.store, sourceId);
-    await secrets.put(workReference(context, 'statements'), '[]');
-    if (cluster === undefined) return undefined;
-    await secrets.put(rehearsalReference(sourceId), JSON.stringify({ operationId: context.operationId, statements: [] } satisfies RehearsalFindings));
-    const { planner } = engine;
-    if (planner === undefined) return undefined;
-    let statements: readonly ExpensiveStatement[] | undefined;
-    const problem = await problemOf(async () => {
-      // Without this operation's fencing token, which would shut out the source's own operations.
-      const node = await writerOf({ cluster, provider, fencing: {}, authority: (await findAuthority(secrets, cluster))?.certificate });
-      const credentials = await ensureCredentials(secrets, sourceId, () => Promise.resolve(cluster), cluster);
-      statements = await planner.expensive(node, credentials, STATEMENTS_MAX);
-    });
-    if (statements === undefined) return { notice: `No statements are compared. ${problem ?? `${cluster.name} keeps no statistics of them.`}` };
-    await secrets.put(workReference(context, 'statements'), JSON.stringify(statements));
-    return undefined;
+    await this.clusters.ledger.held(context);
+    const source = await findSource(this.store, sourceId);
+    const findings: RehearsalFindings = { operationId: context.operationId, statements: [] };
+    if (source !== undefined) await this.clusters.secrets.put(rehearsalReference(sourceId), JSON.stringify(findings));
+    return keepExpensiveQueries(this.clusters, context, source);
   }
 
   async checkRehearsal(context: StepContext, version?: string): Promise<Told> {
@@ -78,16 +50,13 @@ export class RehearsalActivitiesOnDriver implements RehearsalActivities {
     return warnings.size === 0 ? undefined : { notice: listed([...warnings]) };
   }
 
-  async planStatements(context: StepContext): Promise<void> {
-    const plans = (await explainAll(this.clusters, context)).map(({ plan }) => plan);
-    await this.clusters.secrets.put(workReference(context, 'plans'), JSON.stringify(plans));
+  planStatements(context: StepContext): Promise<void> {
+    return keepPlans(this.clusters, context);
   }
 
   async compareStatements(context: StepContext, sourceId: string): Promise<Told> {
     const { secrets } = this.clusters;
-    const explained = await explainAll(this.clusters, context);
-    const before = JSON.parse(await secrets.get(workReference(context, 'plans'))) as StatementPlan[];
-    const statements = explained.map(({ sample: _, plan, ...statement }, at) => ({ ...statement, ...comparePlans(before[at] as StatementPlan, plan) }));
+    const statements = (await comparedQueries(this.clusters, context)).map(({ former: _, ...statement }) => statement);
     if (statements.length === 0 || (await findSource(this.store, sourceId)) === undefined) return undefined;
     await secrets.put(rehearsalReference(sourceId), JSON.stringify({ operationId: context.operationId, statements } satisfies RehearsalFindings));
     const counts = STATEMENT_VERDICTS.map((verdict) => `${statements.filter((each) => each.verdict === verdict).length} ${verdict}`);
@@ -108,23 +77,3 @@ export class RehearsalActivitiesOnDriver implements RehearsalActivities {
     }
   }
 }
-
-/** Undefined once it is deleted. */
-const findSource = async (store: EventStore, id: string): Promise<ExistingCluster | undefined> => {
-  const cluster = (await store.readState(clusterStream(id), CLUSTER_FOLD))?.state;
-  return cluster === undefined || cluster.status === 'absent' || cluster.status === 'deleted' ? undefined : cluster;
-};
-
-const writerOf = (open: Parameters<typeof engineNode>[0]): Promise<EngineNode> =>
-  engineNode(open, (primaryOf(open.cluster) ?? open.cluster.nodes.find(({ status }) => status === 'active'))?.id ?? '');
-
-const explainAll = async (clusters: ClusterAccess, context: StepContext): Promise<(ExpensiveStatement & { plan: StatementPlan })[]> => {
-  const open = await clusters.open(context);
-  const [node, credentials] = [await writerOf(open), await clusters.credentials(context)];
-  const explained = [];
-  for (const statement of JSON.parse(await clusters.secrets.get(workReference(context, 'statements'))) as ExpensiveStatement[]) {
-    cancellationSignal().throwIfAborted();
-    explained.push({ ...statement, plan: await partOf(open, 'planner').explain(node, credentials, statement) });
-  }
-  return explained;
-};

@@ -2122,6 +2122,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/schema/changes": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Runs the SQL file of the newest rehearsal, after a restore point and with a lock timeout. It goes on where an interrupted one has stopped. */
+        post: operations["changeschema.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/schema/rehearsal": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows the newest rehearsal of a schema change, and how far it is applied. */
+        get: operations["schema.show"];
+        put?: never;
+        /** Runs a SQL file on a copy of the present data, and reports each statement’s time, locks and rewrites, and changed query plans. */
+        post: operations["rehearseschemachange.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/second-repository": {
         parameters: {
             query?: never;
@@ -4494,6 +4529,32 @@ export interface components {
             /** @description Begins with `/v1/`. */
             path: string;
         };
+        ChangeSchemaBody: {
+            /**
+             * @description Run a file that has already run on this cluster, wholly or in part.
+             * @enum {boolean}
+             */
+            again?: true;
+            /** @description The name of the target, typed as confirmation. */
+            confirm: string;
+            /**
+             * @description What became of an interrupted statement, if the server cannot tell.
+             * @enum {string}
+             */
+            inDoubt?: "applied" | "not-applied";
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description How long a statement waits for a lock, while clients queue behind it. Default: 2s. */
+            lockTimeoutMs?: number;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description Refuse unless the newest rehearsal is the operation with this id. */
+            rehearsalId?: string;
+            /** @description How long a statement is tried again after lock timeouts. Default: 5m. */
+            retryForMs?: number;
+        };
         CheckHostBody: {
             /** @description The new host key’s fingerprint, read on the host itself. It is accepted instead of the pinned one. */
             acceptKey?: string;
@@ -6237,6 +6298,51 @@ export interface components {
             };
             /** @enum {string} */
             operation: "reset-user-password";
+        } | {
+            input?: {
+                /** @description The database. Default: app. */
+                database?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+                hosts?: string[];
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
+                /**
+                 * Format: password
+                 * @description The SQL statements, as your migration tool prints them.
+                 */
+                sql: string;
+                /** @description The user that runs them, and owns what they create. Default: app. */
+                user?: string;
+            };
+            /** @enum {string} */
+            operation: "rehearse-schema-change";
+        } | {
+            input?: {
+                /**
+                 * @description Run a file that has already run on this cluster, wholly or in part.
+                 * @enum {boolean}
+                 */
+                again?: true;
+                /**
+                 * @description What became of an interrupted statement, if the server cannot tell.
+                 * @enum {string}
+                 */
+                inDoubt?: "applied" | "not-applied";
+                /** @description How long a statement waits for a lock, while clients queue behind it. Default: 2s. */
+                lockTimeoutMs?: number;
+                /** @description Refuse unless the newest rehearsal is the operation with this id. */
+                rehearsalId?: string;
+                /** @description How long a statement is tried again after lock timeouts. Default: 5m. */
+                retryForMs?: number;
+            };
+            /** @enum {string} */
+            operation: "change-schema";
         } | {
             input?: {
                 /**
@@ -9172,7 +9278,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "drill-switchover" | "drill-failover" | "drill-restore" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "drill-switchover" | "drill-failover" | "drill-restore" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "rehearse-schema-change" | "change-schema" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -11297,6 +11403,71 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description The database. Default: app. */
+                database?: string;
+                /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+                disk?: string;
+                /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
+                hostLabels?: {
+                    [key: string]: string;
+                };
+                /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+                hosts?: string[];
+                /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+                size?: string;
+                /**
+                 * Format: password
+                 * @description The SQL statements, as your migration tool prints them.
+                 */
+                sql: string;
+                /** @description The user that runs them, and owns what they create. Default: app. */
+                user?: string;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "rehearse-schema-change";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Run a file that has already run on this cluster, wholly or in part.
+                 * @enum {boolean}
+                 */
+                again?: true;
+                /**
+                 * @description What became of an interrupted statement, if the server cannot tell.
+                 * @enum {string}
+                 */
+                inDoubt?: "applied" | "not-applied";
+                /** @description How long a statement waits for a lock, while clients queue behind it. Default: 2s. */
+                lockTimeoutMs?: number;
+                /** @description Refuse unless the newest rehearsal is the operation with this id. */
+                rehearsalId?: string;
+                /** @description How long a statement is tried again after lock timeouts. Default: 5m. */
+                retryForMs?: number;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "change-schema";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
                 /**
                  * @description Store only what has changed since the latest backup in that repository (Kafka, PostgreSQL 17 and later). A full backup is taken if that is not possible.
                  * @enum {boolean}
@@ -12178,12 +12349,39 @@ export interface components {
                 totalMs: number;
                 user?: string;
                 /**
-                 * @description `unknown`: the old version could not plan it either.
+                 * @description `unknown`: it could not be planned before the change either.
                  * @enum {string}
                  */
                 verdict: "invalid" | "changed" | "unknown" | "same";
             }[];
             to: string;
+        };
+        RehearseSchemaChangeBody: {
+            /** @description The database. Default: app. */
+            database?: string;
+            /** @description Clouds: the disk size, such as 200GB or 1TB. Where the disk comes with the machine type, it is a minimum. */
+            disk?: string;
+            /** @description Provider ssh: a label that the hosts must have. Default: those that the cluster asks of its hosts. */
+            hostLabels?: {
+                [key: string]: string;
+            };
+            /** @description Provider ssh: the host of each new node, starting with the primary, then the endpoint’s host. Holdfast chooses the rest. */
+            hosts?: string[];
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
+            size?: string;
+            /**
+             * Format: password
+             * @description The SQL statements, as your migration tool prints them.
+             */
+            sql: string;
+            /** @description The user that runs them, and owns what they create. Default: app. */
+            user?: string;
         };
         RehearseUpgradeBody: {
             /** @description The id of the backup to rehearse on. Default: the latest data. */
@@ -12810,6 +13008,69 @@ export interface components {
             /** @enum {string} */
             state: "waiting" | "started" | "cancelled" | "refused";
         };
+        SchemaRehearsal: {
+            /** Format: date-time */
+            at: string;
+            database: string;
+            /** @description On the copy, or last on the cluster. */
+            failure?: {
+                code: string;
+                line: number;
+                /** @description Only with the permission `query.text`. */
+                message?: string;
+            };
+            /** @description That of its operation. */
+            id: string;
+            /** @description The most expensive ones, the worst first. */
+            queries: {
+                /** @description The lines of a plan that has changed. */
+                readonly after?: string[];
+                /** @description The lines of a plan that has changed. */
+                readonly before?: string[];
+                calls: number;
+                database: string;
+                /** @description Only with the permission `query.text`. */
+                error?: string;
+                /** @description Only with the permission `query.text`. */
+                text?: string;
+                totalMs: number;
+                user?: string;
+                /**
+                 * @description `unknown`: it could not be planned before the change either.
+                 * @enum {string}
+                 */
+                verdict: "invalid" | "changed" | "unknown" | "same";
+            }[];
+            sha256: string;
+            /**
+             * @description `failed`: on the copy. `begun`: on the cluster.
+             * @enum {string}
+             */
+            state: "failed" | "rehearsed" | "begun" | "applied";
+            statements: {
+                changedRows?: number;
+                /** @description On the copy. */
+                durationMs: number;
+                line: number;
+                readonly locks: {
+                    /** @enum {string} */
+                    blocks: "nothing" | "briefly" | "writes" | "reads-and-writes";
+                    mode: string;
+                    table: string;
+                }[];
+                readonly rewrites: string[];
+                /**
+                 * @description On the cluster. `in-doubt`: it is running, or was interrupted.
+                 * @enum {string}
+                 */
+                state: "pending" | "in-doubt" | "applied";
+                /** @description Its beginning, without literals. */
+                summary: string;
+                /** @description Only with the permission `query.text`. */
+                text?: string;
+            }[];
+            user: string;
+        };
         SecondRepositoryBody: {
             /** @description `false` for services that refuse CRC32 headers. */
             checksums?: boolean;
@@ -13194,7 +13455,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "drill.failover" | "drill.restore" | "drill.switchover" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "drill.failover" | "drill.restore" | "drill.switchover" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "schema.change" | "schema.rehearse" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -18718,6 +18979,119 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Schedule"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "changeschema.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ChangeSchemaBody"];
+            };
+        };
+        responses: {
+            /** @description Runs the SQL file of the newest rehearsal, after a restore point and with a lock timeout. It goes on where an interrupted one has stopped. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "schema.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows the newest rehearsal of a schema change, and how far it is applied. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SchemaRehearsal"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rehearseschemachange.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["RehearseSchemaChangeBody"];
+            };
+        };
+        responses: {
+            /** @description Runs a SQL file on a copy of the present data, and reports each statement’s time, locks and rewrites, and changed query plans. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
                 };
             };
             /** @description A problem. */

@@ -32,6 +32,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ PolicyTurnedOn: true, PolicyTurnedOff: true, ProposalUsed: true },
   UpgradePauseMeasured: true,
   DrillCompleted: true,
+  ...{ SchemaChangeRehearsed: true, SchemaChangeProgressed: true, SchemaChanged: true },
   ...{ InstallationKeyRotated: true, InstallationKeysRetired: true },
   ...{ NodeResized: true, NodeSuperseded: true, ClusterResized: true },
   ...{ AuthorityAnnounced: true, AuthorityReplaced: true, PasswordRotationBegun: true, PasswordRotationFinished: true },

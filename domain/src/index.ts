@@ -200,3 +200,6 @@ export * from './drill/write-probe.js';
 export * from './availability/availability-report.js';
 export * from './availability/outage.js';
 export * from './schedule/recurring-drills.js';
+export * from './ports/schema-changer.js';
+export * from './schema/schema-change.js';
+export * from './grammar/schema-words.js';

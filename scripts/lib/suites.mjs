@@ -98,6 +98,7 @@ const CHOICES = {
   'contract/major-upgrade-postgresql': { setting: 'HOLDFAST_TEST_UPGRADE', usual: ['14-18'], further: ['15-15', '18-18'] },
   'contract/statement-planner': { setting: 'HOLDFAST_TEST_PLANNER', usual: ['postgresql-14', 'mariadb-10.11'], further: ['mysql-8.4'] },
   'e2e/rehearsal': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['valkey-sharded', 'mariadb'] },
+  'e2e/schema-change': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mariadb', 'mysql'] },
   'contract/migration-postgresql': { setting: 'HOLDFAST_TEST_MIGRATION', usual: ['14-postgresql-18'], further: ['16-timescaledb-17'] },
   'contract/repositories': { setting: 'HOLDFAST_TEST_REPOSITORY', usual: ['local', 's3'], further: ['borg-ssh', 'local-ssh', 'borg', 's3-garage'] },
   'contract/power-cut': { setting: 'HOLDFAST_TEST_ENGINES', usual: ['postgresql'], further: ['mysql'] },

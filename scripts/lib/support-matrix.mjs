@@ -55,6 +55,7 @@ const CHANGES = [
   ['live upgrade of TimescaleDB', '–', 'logical replication does not carry the new chunks of hypertables'],
   ['rehearsal on `local`: PostgreSQL', ...shownBy('journey/postgresql')],
   ['rehearsal on `local`: sharded Valkey', ...shownBy('e2e/rehearsal valkey-sharded')],
+  ['schema change: PostgreSQL, MySQL, MariaDB', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/ssh', 'journey/cloud')],
   ['other rehearsals', '**preview**', '`contract/statement-planner`, `journey/mysql`, `journey/valkey`, `journey/galera`, `journey/shards`'],
 ];
 

@@ -48,6 +48,7 @@ export const FULL_MATRIX_ONLY = [
   ...of('e2e', 'five-members', 'groups-and-shards', 'health', 'inspect-backup', 'kurrentdb', 'locale', 'losses', 'lost-meanwhile'),
   ...of('e2e', 'major-upgrade-faults', 'major-upgrade-in-place', 'major-upgrade', 'migration-fast', 'migration-faults', 'migration'),
   ...of('e2e', 'multi-primary-cluster', 'operations', 'parameters', 'peers-lost', 'peers', 'rehearsal', 'resize-cluster', 'restore-in-place'),
+  ...of('e2e', 'schema-change'),
   ...of('e2e', 'resync-cluster', 'rolling-change', 'rotate-ca', 'rotate-credentials', 'selftest', 'several-workers', 'sharded-cluster', 'synchronous-shards'),
   ...of('e2e', 'temporal-ui', 'terraform-faults', 'terraform-machines', 'tutorial', 'undelete-cluster', 'unknown-machines', 'update-kills'),
   ...of('e2e', 'rotate-passwords', 'without-temporal', 'payload-key'),

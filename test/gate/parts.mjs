@@ -111,6 +111,7 @@ export const GATE = {
     'browser/findings',
     'browser/plans',
     'browser/what-if',
+    'browser/schema',
     ...of('browser', 'screens', 'clusters', 'people', 'input', 'databases', 'device-login', 'endpoint', 'export', 'extensions-and-capture', 'migration'),
     'browser/labels',
   ],

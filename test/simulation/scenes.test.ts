@@ -20,6 +20,8 @@ const offeredBy = (kind: keyof typeof SHAPES): string[] =>
     if (kind === 'peers' && name === 'rehearse-upgrade') return [];
     // Likewise, as `standby-not-built`.
     if (name === 'create-standby') return [];
+    // Likewise, as `several-primaries` or `not-an-sql-engine`.
+    if (name.includes('-schema')) return [];
     try {
       return requestFor(name, SHAPES[kind], makesCluster(name) ? {} : requiredOf(input)).input.kind;
     } catch (error) {

@@ -8,7 +8,8 @@ import type { Cluster, ExistingCluster } from '../cluster/cluster.state.js';
 import { sharesBucketKey } from '../cluster/data-bucket.js';
 import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { isWideOpen } from '../cluster/needed-allowlist.js';
-import { makesCluster, REHEARSAL, SITE_SWITCH, type OperationRequest } from '../cluster/operation.decide.js';
+import { makesCluster, SITE_SWITCH, type OperationRequest } from '../cluster/operation.decide.js';
+import { isRehearsal } from '../grammar/terms.js';
 import { isSingleNode, topologyOf } from '../cluster/topology.js';
 import { POLICIES } from '../grammar/terms.js';
 import { refuse, type Refusal } from '../kernel/decision.js';
@@ -60,7 +61,7 @@ export const violationsOfCluster = (state: ClusterWithBackups): Violation[] => {
 
 /** Returns the policies that an operation would break. What a cluster breaks already does not count, unless the operation makes it worse. */
 export const violationsOfOperation = (cluster: Cluster, { kind, input }: OperationRequest, setting?: Setting): Violation[] => {
-  if (makesCluster(kind)) return violationsOfNew(input as DeployClusterInput, kind === REHEARSAL);
+  if (makesCluster(kind)) return violationsOfNew(input as DeployClusterInput, isRehearsal(kind));
   if (cluster.status === 'absent') return [];
   if (kind === SITE_SWITCH) return (input as { readonly force?: true }).force ? [] : violationsOfSite(cluster);
   const { name, allowlist = [] } = cluster;
@@ -97,7 +98,7 @@ export const violationsOfRepository = (place: Pick<Repository['location'], 'kind
 export const violationsOfBucketKey = (findEngine: (id: string) => CatalogueEngine | undefined, { kind, input }: OperationRequest): Violation[] => {
   const copy = input as DeployClusterInput;
   const detail = `${copy.name} would get its source's key to the data bucket. Give it another with --bucket, --bucket-key-id and --bucket-secret-file.`;
-  return when(makesCluster(kind) && kind !== REHEARSAL && sharesBucketKey(findEngine(copy.engine), copy), 'require-confined-nodes', 'bucketKeyId', detail);
+  return when(makesCluster(kind) && !isRehearsal(kind) && sharesBucketKey(findEngine(copy.engine), copy), 'require-confined-nodes', 'bucketKeyId', detail);
 };
 
 /** Of a standby that is to take the writes. */
@@ -112,12 +113,12 @@ const violationsOfSite = (cluster: ExistingCluster): Violation[] => {
 const inUse = ({ repositories }: ClusterBackups): Repository[] => repositories.filter(({ isRetired }) => isRetired !== true);
 
 /** The copy of a rehearsal takes no writes and is soon removed, but it holds the data. */
-const violationsOfNew = (input: DeployClusterInput, isRehearsal: boolean): Violation[] => {
+const violationsOfNew = (input: DeployClusterInput, isTemporary: boolean): Violation[] => {
   const { name, allowlist, source, defaultBackups } = input;
-  const listing = isRehearsal ? 'Give its source an allowlist first.' : "List its clients' addresses with --allow.";
+  const listing = isTemporary ? 'Give its source an allowlist first.' : "List its clients' addresses with --allow.";
   const syncing = source === undefined ? 'Deploy it with a replica and --sync.' : 'Add --sync. It needs 2 nodes or more, which a restore takes from --nodes.';
   const open = when(isWideOpen(allowlist), 'require-allowlist', 'allow', `${name} would admit ${whom(allowlist)}. ${listing}`);
-  if (isRehearsal) return open;
+  if (isTemporary) return open;
   const remedy = remedyForBackups(input);
   return [
     ...open,

@@ -73,7 +73,7 @@ type Bookkeeping =
   | ('status' | 'busyWith' | 'backupWork' | 'operations' | 'settingsChanged' | 'autoFailoverSince' | 'isRepairRequested' | 'requestedRepairId')
   | ('unconfirmed' | 'hasSoleCopy' | 'restricted' | 'withFormerRules' | 'aside' | 'borrowing' | 'swaps' | 'nodesEverReserved' | 'numbersNodes' | 'endpoint')
   | ('migration' | 'upgrade' | 'measuredUpgrade' | 'lastStoppedId' | 'repairAwaitsIds' | 'released' | 'authority' | 'isCheckSecured' | 'passwordRotation')
-  | ('heldBy' | 'drills');
+  | ('heldBy' | 'drills' | 'schemaChanges');
 
 /** A new field of a cluster does not compile until it is in `BELONGINGS`, or in one of the two lists above. */
 export type BelongingName = Exclude<keyof ExistingCluster | keyof ClusterSchedule, Shape | Bookkeeping> | 'priorities' | 'publicCertificate';

@@ -1,3 +1,4 @@
+import type { SchemaEvent } from '../schema/schema-change.js';
 import type { NextAuthority } from './authority.js';
 import type { AddressChange } from '../cloud/changed-addresses.js';
 import type { SqlChange } from './sql-objects.js';
@@ -22,7 +23,7 @@ import type { ClientLogin, ShownLogin } from './logins.js';
 /** Everything that happens to one cluster, in stream `cluster-{id}`. The stream is also the lock: see OperationAccepted. */
 export type ClusterEvent =
   | (ClusterLifeEvent | ClusterNodeEvent | OperationBoundaryEvent)
-  | (MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | StandbyEvent | DrillCompleted);
+  | (MigrationEvent | ResizeEvent | UpgradeEvent | ScheduleEvent | VersionEvent | StandbyEvent | DrillCompleted | SchemaEvent);
 
 export type ClusterLifeEvent =
   | {

@@ -234,7 +234,7 @@ describe('states that the event store keeps', () => {
   ];
   it('have the shape whose number they carry: if this fails, raise CLUSTER_FOLD.shape and write down both anew', () => {
     const digest = createHash('sha256').update(JSON.stringify(histories.map(foldCluster))).digest('hex').slice(0, 16);
-    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 24, digest: '782902c38e3dd2cd' });
+    expect({ shape: CLUSTER_FOLD.shape, digest }).toEqual({ shape: 25, digest: '782902c38e3dd2cd' });
   });
   it('are made by the same rules', () => {
     const fold = (events: ClusterEvent[]): unknown => events.reduce((state, event) => CLUSTER_FOLD.evolve(state, event as never), CLUSTER_FOLD.initial);

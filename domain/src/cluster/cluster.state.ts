@@ -4,6 +4,7 @@ import type { RecordedFact } from '../kernel/fact.js';
 import { afterPromotion, evolveMigration, replacesFiles, type MigrationEvent } from '../migration/migration.state.js';
 import type { StateFold } from '../ports/event-store.js';
 import { evolveSchedule, isScheduleEvent, withExpiry, withNothingWaiting, withStarted, type ClusterSchedule } from '../schedule/schedule.state.js';
+import { evolveSchema, isSchemaEvent, type SchemaChanges } from '../schema/schema-change.js';
 import { evolveStandby, isStandbyEvent, withoutHold, withoutFormerPrimary, type SiteHold } from '../standby/standby.state.js';
 import { evolveUpgrade, isUpgradeEvent, upgradeAfterPromotion } from '../upgrade/upgrade.state.js';
 import { evolveVersion, isVersionEvent } from '../upgrade/version.state.js';
@@ -51,6 +52,7 @@ export interface ExistingCluster extends ClusterShape {
   /** The newest operation when automatic failover was switched on again: failovers up to it no longer count. */
   readonly autoFailoverSince?: string;
   readonly schedule?: ClusterSchedule;
+  readonly schemaChanges?: SchemaChanges;
   readonly userPasswords?: readonly UserPassword[];
   /** Periods of maintenance mode by cluster or node id, including expired ones. See `maintenanceOf`. */
   readonly maintenance?: Readonly<Record<string, Maintenance>>;
@@ -91,6 +93,7 @@ export const evolveCluster = (cluster: Cluster, event: Told<ClusterEvent>): Clus
   if (isUpgradeEvent(event)) return evolveUpgrade(cluster, event, noteOf(event).at);
   if (isVersionEvent(event)) return evolveVersion(cluster, event, noteOf(event).at);
   if (isStandbyEvent(event)) return evolveStandby(cluster, event, noteOf(event).at);
+  if (isSchemaEvent(event)) return { ...cluster, schemaChanges: evolveSchema({ ...cluster.schemaChanges }, event, noteOf(event).at) };
   if (isResizeEvent(event)) return evolveResize(cluster, event);
   if (isNodeEvent(event)) return evolveNode(cluster, event);
   return evolveLife(cluster, event);
@@ -105,7 +108,7 @@ export const foldCluster = (events: Iterable<ClusterEvent>): Cluster => {
 /** How the event store keeps the state of a cluster's stream. A test fails when `shape` must be raised. */
 export const CLUSTER_FOLD: StateFold<Cluster> = {
   name: 'cluster',
-  shape: 24,
+  shape: 25,
   initial: ABSENT_CLUSTER,
   evolve: (cluster, fact) => evolveCluster(cluster, fact as unknown as ClusterEvent),
 };

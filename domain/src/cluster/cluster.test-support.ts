@@ -1,3 +1,4 @@
+import { REHEARSED } from '../schema/schema-change.test-support.js';
 import { givenOf } from '../kernel/given.test-support.js';
 import type { OperationPlan } from '../operation/operation.state.js';
 import type { ClusterEvent } from './cluster.events.js';
@@ -219,6 +220,11 @@ export const newClusterInput = (kind: string, changes: Partial<DeployClusterInpu
     const single = { nodes: 1, mode: 'single', replication: 'async' } as const;
     return deployInput({ ...changes, ...(changes.mode === undefined && single), source: { ...source, rehearsal } });
   }
+  if (kind === 'rehearse-schema-change') {
+    const schemaRehearsal = { name: 'source', user: 'app', database: 'app' };
+    const single = { nodes: 1, mode: 'single', replication: 'async' } as const;
+    return deployInput({ ...changes, ...(changes.mode === undefined && single), source: { ...source, isPresent: true, schemaRehearsal } });
+  }
   if (kind === 'create-standby') return deployInput({ ...changes, standby: STANDBY, ...standbyFor(kind, changes), inherited: {} });
   if (kind === 'clone-cluster') return deployInput({ ...changes, source: { ...source, isPresent: true } });
   return deployInput(kind === 'deploy-cluster' ? changes : { ...changes, source: kind === 'undelete-cluster' ? { ...source, isUndeletion: true } : source });
@@ -232,6 +238,7 @@ export const requiredOf = (fields: object): object => ({
   ...('to' in fields && 'preview' in fields && { to: 'sync' }),
   ...(JSON.stringify(Reflect.get(fields, 'to') ?? '').includes('"never"') && { to: 'never' }),
   ...('stopAt' in fields && { delayMs: 3_600_000 }),
+  ...('lockTimeoutMs' in fields && { rehearsal: { ...REHEARSED, at: '2027-01-01T03:00:00.000Z' }, done: 0, lockTimeoutMs: 2_000, retryForMs: 60_000 }),
   ...('slot' in fields && { slot: 'debezium' }),
   // Named like the cluster, whose name the tests give as the confirmation.
   ...('database' in fields && !('slots' in fields) && { database: 'orders' }),

@@ -82,6 +82,8 @@ export interface RestoreSource {
   /** The new cluster also gets the credentials and backup schedules of the source. */
   readonly isUndeletion?: true;
   readonly rehearsal?: Rehearsal;
+  /** `name` is the source's. */
+  readonly schemaRehearsal?: { readonly name: string; readonly user: string; readonly database: string };
   /** The source's present data is restored. Backup and time are chosen when the operation runs; until then `backupId` only stands for the size. */
   readonly isPresent?: true;
 }

@@ -50,7 +50,7 @@ export const STANDBY_CREATION = 'create-standby';
 export const SITE_SWITCH = 'switch-site';
 /** These replace or end the log that a standby follows. */
 export const NOT_WITH_STANDBYS: readonly string[] = [DELETION, RELEASE, ...UPGRADE_OPERATIONS, ...RESTORE_SWAPS, 'start-migration'];
-export { BESIDE_SOURCE, makesCluster } from '../grammar/terms.js';
+export { BESIDE_SOURCE, isRehearsal, makesCluster } from '../grammar/terms.js';
 
 /** Returns an id such as `promote-node.shop.9b0e6f2b8f8e7a11`. @param uuid random, or derived from the request so that a retry gets the same id */
 export const operationIdOf = (kind: string, clusterName: string, uuid: string): string => `${kind}.${clusterName}.${uuid.replaceAll('-', '').slice(-16)}`;
@@ -113,7 +113,7 @@ export const clusterToPlan = (cluster: Cluster, { kind, input }: OperationReques
   const existing = makesCluster(kind) ? evolveCluster(ABSENT_CLUSTER, clusterRequested(input as DeployClusterInput, context)) : cluster;
   if (existing.status === 'absent') throw new Error('There is no cluster to plan for.');
   const { operations: _, busyWith: __, autoFailoverSince: ___, maintenance: ____, backupWork: _____, allowlist, withFormerRules, ...rest }: ExistingCluster = existing;
-  const { schedule: _schedule, userPasswords: _userPasswords, heldBy: _heldBy, ...shape } = rest;
+  const { schedule: _schedule, userPasswords: _userPasswords, heldBy: _heldBy, schemaChanges: _schemaChanges, ...shape } = rest;
   return { ...shape, numbersNodes: true, ...((allowlist !== undefined || withFormerRules !== undefined) && { restricted: true }) };
 };
 

@@ -18,3 +18,4 @@ export * from './money.js';
 export * from './week.js';
 export * from './wording.js';
 export * from './forecast-words.js';
+export * from './schema-words.js';

@@ -28,4 +28,7 @@ export const TAKING_OVER: readonly string[] = ['switch-site', 'cut-over-migratio
 
 /** Whether the operation makes its cluster; its input is then a DeployClusterInput. */
 export const makesCluster = (kind: string): boolean =>
-  ['deploy-cluster', 'restore-backup', 'clone-cluster', 'rehearse-upgrade', 'undelete-cluster', 'create-standby'].includes(kind);
+  ['deploy-cluster', 'restore-backup', 'clone-cluster', 'undelete-cluster', 'create-standby'].includes(kind) || isRehearsal(kind);
+
+/** Whether the cluster that it makes is a copy which it also removes. */
+export const isRehearsal = (kind: string): boolean => ['rehearse-upgrade', 'rehearse-schema-change'].includes(kind);

@@ -20,6 +20,7 @@ import type { LagGauge } from './replica-lag.js';
 import type { SlotKeeper } from './slot-keeper.js';
 import type { SqlAdministration } from './sql-administration.js';
 import type { StandbyDriver } from './standby.js';
+import type { SchemaChanger } from './schema-changer.js';
 import type { StatementPlanner } from './statement-planner.js';
 import type { EngineTuning } from './tuning.js';
 import type { LiveUpgrader } from './upgrader.js';
@@ -55,6 +56,7 @@ export interface DriverParts {
   readonly migrator?: Migrator;
   readonly upgrader?: LiveUpgrader;
   readonly planner?: StatementPlanner;
+  readonly schema?: SchemaChanger;
   readonly inPlace?: InPlaceUpgrader;
   readonly changeCapture?: ChangeCapture;
   readonly slots?: SlotKeeper;

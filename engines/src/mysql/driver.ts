@@ -17,6 +17,7 @@ import { MysqlEngine } from './mysql.adapter.js';
 import { MYSQL } from './mysql.dialect.js';
 import { mysqlStandby } from './standby/index.js';
 import { mysqlMonitor } from './monitor.js';
+import { mysqlSchema } from './schema/index.js';
 import { mysqlPlanner } from './statement-planner.js';
 import { mysqlTerminal } from './terminal.js';
 import { mysqlTuning } from './tuning.js';
@@ -44,6 +45,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
     jobs: replicaJobs(dialect),
     standby: mysqlStandby(dialect),
     writeProber: mysqlWriteProber(dialect),
+    schema: mysqlSchema(dialect),
   };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };

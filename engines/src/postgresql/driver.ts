@@ -7,6 +7,7 @@ import { POSTGRESQL_INTERNAL_PASSWORDS } from './internal-passwords.js';
 import { POSTGRESQL_LAG } from './lag.js';
 import { FLAVOURS, type PostgresqlFlavour } from './layout.js';
 import { PostgresqlEngine } from './postgresql.adapter.js';
+import { POSTGRESQL_SCHEMA } from './schema/index.js';
 import { POSTGRESQL_MONITOR } from './streaming.js';
 import { postgresqlTerminal } from './terminal.js';
 import { POSTGRESQL_PLANNER as planner } from './upgrade/statement-planner.js';
@@ -30,6 +31,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       internalPasswords: POSTGRESQL_INTERNAL_PASSWORDS,
       lag: POSTGRESQL_LAG,
       sql: POSTGRESQL_ADMINISTRATION,
+      schema: POSTGRESQL_SCHEMA,
       checker: POSTGRESQL_CHECKER,
       writeProber: POSTGRESQL_WRITE_PROBER,
     },

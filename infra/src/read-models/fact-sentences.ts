@@ -122,6 +122,11 @@ const OF_CLUSTERS: Sentences = {
   UpgradePauseMeasured: ({ version }, { cluster }) => `An offline upgrade of cluster ${cluster} to version ${version} was timed`,
   DrillCompleted: ({ drill, durationMs, whyUnmeasured }, { cluster }) =>
     `A ${drill} drill of ${cluster} ${durationMs === undefined ? `was not measured: ${whyUnmeasured}` : `measured ${inSeconds(durationMs)}`}`,
+  SchemaChangeRehearsed: ({ rehearsal: { database, failure } }, { cluster }) =>
+    `A schema change of the database ${database} of ${cluster} ${failure ? 'failed in its rehearsal' : 'was rehearsed'}`,
+  SchemaChangeProgressed: ({ done, mark }, { cluster }) =>
+    `The schema change of ${cluster} ${mark === undefined ? `has committed ${count(done, 'transaction')}` : `began its transaction ${done + 1}`}`,
+  SchemaChanged: ({ database, sha256 }, { cluster }) => `The file ${sha256.slice(0, 12)} changed the schema of the database ${database} of ${cluster}`,
   NodeVersionChanged: ({ nodeId, version }, { of }) => `Node ${of(nodeId)} runs version ${version}`,
   ClusterVersionChanged: ({ version }, { cluster }) => `Cluster ${cluster} runs version ${version}`,
   NodesSwapped: ({ replacedIds }, { cluster, of }) => `Other nodes of ${cluster} replaced ${list(replacedIds.map(of))}`,

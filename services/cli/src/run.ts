@@ -123,6 +123,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['access'], load: async () => (await import('./operations/request-operation.js')).addAccessCommands },
   { words: ['credentials'], load: async () => (await import('./clusters/credentials.js')).addCredentialCommands },
   { words: ['databases'], load: async () => (await import('./sql/objects.js')).addDatabasesCommands },
+  { words: ['schema'], load: async () => (await import('./sql/schema.js')).addSchemaCommands },
   { words: ['users'], load: async () => (await import('./sql/objects.js')).addUsersCommands },
   { words: ['queries'], load: async () => (await import('./sql/queries.js')).addQueriesCommands },
   { words: ['psql', 'dump'], load: async () => (await import('./database/index.js')).addDatabaseCommands },

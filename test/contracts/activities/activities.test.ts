@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import type { AllActivities } from '@holdfast/activities';
 import { PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, MIGRATION_TIMEOUTS, REHEARSAL_TIMEOUTS, RELEASE_TIMEOUTS, STANDBY_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
-import { DRILL_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { DRILL_TIMEOUTS, SCHEMA_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { BACKUP_ACTIVITIES } from './activities.backup-stages.js';
 import { CAPTURE_ACTIVITIES } from './activities.capture-fakes.js';
 import { SQL_ACTIVITIES } from './activities.sql-fakes.js';
@@ -125,7 +125,7 @@ describe('every activity', () => {
     // activities.peers.test.ts has these, and the journeys kill them.
     others.push(...Object.keys(PEERS_TIMEOUTS));
     // The journeys kill these.
-    others.push(...Object.keys(REHEARSAL_TIMEOUTS), ...Object.keys(DRILL_TIMEOUTS));
+    others.push(...Object.keys(REHEARSAL_TIMEOUTS), ...Object.keys(DRILL_TIMEOUTS), ...Object.keys(SCHEMA_TIMEOUTS));
     // The simulation repeats and interrupts these.
     others.push('reachMachines', 'rotateSshKeys', 'prepareLeaseKeys', 'switchLeaseKeys');
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');

@@ -11,6 +11,7 @@ import { inPlaceUpgrader, statementPlanner } from './in-place.js';
 import { peersModel } from './peers/model.js';
 import { peerPasswords } from './peers/password-rounds.js';
 import { Readings, ReadingsOfMigrations } from './readings.js';
+import { schemaChanger } from './schema.js';
 import { shardsModel } from './shards/model.js';
 import { sqlAdministration } from './sql.js';
 import { Links } from './transfer/links.js';
@@ -20,6 +21,7 @@ import { liveUpgrader } from './transfer/upgrader.js';
 
 export const createEngineModels = (world: World) => {
   const [backups, links, source] = [new Backups(world), new Links(world), foreignServer()];
+  const schema = schemaChanger(world);
   const models: EngineModels = {
     topologies: { group: groupModel(world), slots: shardsModel(world), peers: peersModel(world) },
     parts: (engine: string, topology: Topology): DriverParts => ({
@@ -30,6 +32,7 @@ export const createEngineModels = (world: World) => {
       migrator: migrator(world, links, source),
       peerPasswords: peerPasswords(world),
       planner: statementPlanner(world),
+      schema,
       sql: sqlAdministration(world),
       upgrader: liveUpgrader(world, links),
     }),

@@ -3,12 +3,12 @@ import type { ChainJournalActivities, SignedAnswer, StepContext } from '@holdfas
 import { node } from '../../../domain/src/cluster/cluster.test-support.js';
 import { chainActivities } from '../../../services/worker/src/main/operations/chained-steps.js';
 import { BACKUP_TIMEOUTS, CLUSTER_TIMEOUTS, ENDPOINT_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, MACHINE_TIMEOUTS, MIGRATION_TIMEOUTS, SHARD_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
-import { DRILL_TIMEOUTS, PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, STANDBY_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
+import { DRILL_TIMEOUTS, PEERS_TIMEOUTS, REHEARSAL_TIMEOUTS, SCHEMA_TIMEOUTS, STANDBY_TIMEOUTS, UPGRADE_TIMEOUTS } from '../../../workflows/src/lib/timeouts.js';
 import { journalOf, verifyFake, type FakeOperation } from './fake-world.js';
 
 type Activity = (context: StepContext, ...args: never[]) => Promise<unknown>;
 
-const EFFECTS = [PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS, STANDBY_TIMEOUTS, DRILL_TIMEOUTS,
+const EFFECTS = [PEERS_TIMEOUTS, UPGRADE_TIMEOUTS, REHEARSAL_TIMEOUTS, SCHEMA_TIMEOUTS, STANDBY_TIMEOUTS, DRILL_TIMEOUTS,
   BACKUP_TIMEOUTS, MIGRATION_TIMEOUTS, MACHINE_TIMEOUTS, ENGINE_TIMEOUTS, GROUP_TIMEOUTS, SHARD_TIMEOUTS, ENDPOINT_TIMEOUTS, CLUSTER_TIMEOUTS].flatMap((timeouts) => Object.keys(timeouts));
 
 /** Where the primary's log ended; the candidate must be asked for just this. */

@@ -24,3 +24,4 @@ export type * from './resize-activities.js';
 export type * from './rehearsal-activities.js';
 export type * from './standby-activities.js';
 export type * from './drill-activities.js';
+export type * from './schema-activities.js';

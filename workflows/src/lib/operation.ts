@@ -5,6 +5,7 @@ import type {
 import type { DrillActivities } from '../contracts/drill-activities.js';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
+import type { SchemaActivities } from '../contracts/schema-activities.js';
 import type { StandbyActivities } from '../contracts/standby-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
@@ -117,7 +118,7 @@ export type Field = FieldText & ({ readonly type: 'text' | 'secret' | 'number' |
 interface FieldText {
   readonly description: string;
   readonly required?: true;
-  /** A text that is not trimmed, since it names something that may begin or end with a space. */
+  /** A text that is not trimmed, since it names something that may begin or end with a space. Or a secret that is a whole file. */
   readonly exact?: true;
   readonly example?: string | number;
   readonly option?: string;
@@ -253,6 +254,7 @@ export interface ActivityTools {
   readonly migration: InStep<MigrationActivities>;
   readonly rehearsal: InStep<RehearsalActivities>;
   readonly drill: InStep<DrillActivities>;
+  readonly schema: InStep<SchemaActivities>;
   readonly standby: InStep<StandbyActivities>;
   readonly upgrade: InStep<UpgradeActivities>;
   readonly group: InStep<GroupActivities>;

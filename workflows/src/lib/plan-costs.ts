@@ -6,7 +6,7 @@ import {
   DELETION,
   inMicroUsd,
   makesCluster,
-  REHEARSAL,
+  isRehearsal,
   type CloudChoice,
   type ClusterShape,
   type Fault,
@@ -30,7 +30,7 @@ export const withCosts = (plan: OperationPlan, cluster: ClusterShape, { cloudOrd
   const makes = [...(summary.makes ?? []), ...resized];
   const destroys = [...(summary.destroys ?? []), ...cluster.nodes.filter(({ id }) => resized.some((node) => node.id === id))];
   const inPlaceOfMachine = destroysEndpoint && !cluster.private ? chargesOfEndpoint({ ...cluster, endpointOnNodes: { isFromCloud: true } }) : [];
-  const added = [...chargesOfNodes(makes), ...(makesCluster(plan.kind) && plan.kind !== REHEARSAL ? chargesOfEndpoint(cluster) : inPlaceOfMachine)];
+  const added = [...chargesOfNodes(makes), ...(makesCluster(plan.kind) && !isRehearsal(plan.kind) ? chargesOfEndpoint(cluster) : inPlaceOfMachine)];
   const removed = plan.kind === DELETION ? chargesOfCluster(cluster) : [...chargesOfNodes(destroys), ...(destroysEndpoint ? chargesOfEndpoint(cluster) : [])];
   const cost = costOf(cloud.machine.charges[0], added, removed);
   const machines = [...makes, ...(makesEndpoint ? [{ name: 'endpoint', cloud: cloud.endpointMachine }] : [])].flatMap(({ name, cloud: machine }) => {

@@ -17,6 +17,7 @@ import {
   type Redesign,
   type Refusal,
   type Warning,
+  isRehearsal,
 } from '@holdfast/domain';
 import type { Duration, ForwardStep, Given, Operation, RunbookSummary, StepResult, StepUndo } from './operation.js';
 import { rotationRefusal } from './during-rotation.js';
@@ -52,7 +53,8 @@ export const makePlan = (operation: Operation, cluster: Cluster, request: Operat
   const warnings = [...marked, ...standbyWarnings(operation.name, given.cluster).map(asDanger), ...hosts.warnings];
   const onHosts = hosts.addTo(planOf(operation, steps.map((step) => step.planned), { ...summary, warnings }));
   const plan = withCosts(onHosts, given.cluster, request.input, summary);
-  return { planned: true, plan, review: reviewOf(operation, given, { ...summary, warnings }, plan), redesign: redesignOf(given.cluster, summary) };
+  const redesign = isRehearsal(operation.name) ? undefined : redesignOf(given.cluster, summary);
+  return { planned: true, plan, review: reviewOf(operation, given, { ...summary, warnings }, plan), redesign };
 };
 
 const withAlternative = (refusal: Refusal, { ifTooFewMachines }: RunbookSummary): Refusal =>

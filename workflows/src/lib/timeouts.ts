@@ -2,6 +2,7 @@ import type { ClusterEvent } from '@holdfast/domain';
 import type { DrillActivities } from '../contracts/drill-activities.js';
 import type { PeersActivities } from '../contracts/peers-activities.js';
 import type { RehearsalActivities } from '../contracts/rehearsal-activities.js';
+import type { SchemaActivities } from '../contracts/schema-activities.js';
 import type { StandbyActivities } from '../contracts/standby-activities.js';
 import type { UpgradeActivities } from '../contracts/upgrade-activities.js';
 import type { BackupActivities } from '../contracts/backup-activities.js';
@@ -178,6 +179,11 @@ export const REHEARSAL_TIMEOUTS: TimeoutsOf<RehearsalActivities> = {
 
 export const DRILL_TIMEOUTS: TimeoutsOf<DrillActivities> = { awaitProbe: '1m', measureDrill: '1m' };
 
+export const SCHEMA_TIMEOUTS: TimeoutsOf<SchemaActivities> = {
+  ...{ beginSchemaRehearsal: '2m', trySchemaChange: '24d', publishSchemaRehearsal: '1h' },
+  ...{ checkSchemaChange: '24d', makeRestorePoint: '24d', applySchemaChange: '24d', stopSchemaChange: '2m' },
+};
+
 export const STANDBY_TIMEOUTS: TimeoutsOf<StandbyActivities> = {
   ...{ joinSource: '2m', releaseSource: '2m', leaveSource: '30s', fenceSite: '5m', followSource: '24d', setReplay: '10m' },
   ...{ prepareTakeOver: '5m', fenceSourceSite: '1m', unfenceSource: '2m', recordTakeOver: '30s', stopFormerSource: '30s', finishReplay: '24h' },
@@ -203,6 +209,7 @@ const toolsOn = (clusterId: string, call: Call, side: Parameters<Call>[3]): Acti
     migration: bound<MigrationActivities>(MIGRATION_TIMEOUTS),
     rehearsal: bound<RehearsalActivities>(REHEARSAL_TIMEOUTS),
     drill: bound<DrillActivities>(DRILL_TIMEOUTS),
+    schema: bound<SchemaActivities>(SCHEMA_TIMEOUTS),
     standby: bound<StandbyActivities>(STANDBY_TIMEOUTS),
     upgrade: bound<UpgradeActivities>(UPGRADE_TIMEOUTS),
     group: bound<GroupActivities>(GROUP_TIMEOUTS),

@@ -43,6 +43,8 @@ import { repairCluster } from './failover/repair-cluster.js';
 import { replaceEndpoint } from './endpoints/replace-endpoint.js';
 import { resetUserPassword } from './databases/reset-user-password.js';
 import { rehearseUpgrade } from './upgrades/rehearse-upgrade.js';
+import { changeSchema } from './schema/change-schema.js';
+import { rehearseSchemaChange } from './schema/rehearse-schema-change.js';
 import { restoreBackup } from './backups/restore-backup.js';
 import { restoreInPlace } from './backups/restore-in-place.js';
 import { restrictAccess } from './security/restrict-access.js';
@@ -130,6 +132,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[rotateCredentials, retireCredentials, rotateCa, retireCa, rotatePasswords],
   rotateMachineKeys,
   ...[createDatabase, dropDatabase, createUser, dropUser, resetUserPassword],
+  ...[rehearseSchemaChange, changeSchema],
   ...[backUpCluster, verifyBackup, restoreBackup, deleteBackup, undeleteCluster, cloneCluster, rehearseUpgrade],
   ...[configureMigration, validateMigration, startMigration, compareMigration, cutOverMigration, rollBackMigration, finishMigration, cancelMigration],
 ];

@@ -2,7 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import {
   aboutAside, ABSENT_CLUSTER, CLUSTER_FOLD, clusterStream, decideRecord, evolveCluster, exchangeNodes, operationStream, VersionConflict, type Cluster, type ClusterEvent,
   CLUSTER_STREAM_PREFIX, usesAddress, type EventStore, type ExistingCluster, type NewFact, type OperationAcceptedData, type RecordedFact,
-  CONTROL_PLANE_STREAM, type ControlPlaneRecovered, type Decision, type SourceEvent,
+  CONTROL_PLANE_STREAM, type ControlPlaneRecovered, type Decision,
 } from '@holdfast/domain';
 import type { StepContext } from '@holdfast/workflows/contracts';
 import { Refused } from '../calls/failures.js';
@@ -49,8 +49,8 @@ export class ClusterLedger {
     await this.store.append(clusterStream(clusterId), 'any', [{ ...fact, id: randomUUID() }]);
   }
 
-  /** Appends to the stream of a standby's source, without that cluster's lock, and returns its new state. Throws Refused. */
-  async recordOn(context: StepContext, sourceId: string, decide: (source: ExistingCluster) => Decision<SourceEvent>): Promise<ExistingCluster> {
+  /** Appends to the stream of a cluster whose lock the operation need not hold, such as a copy's source. Returns its new state. Throws Refused. */
+  async recordOn(context: StepContext, sourceId: string, decide: (source: ExistingCluster) => Decision<ClusterEvent>): Promise<ExistingCluster> {
     for (let attempt = 1; ; attempt += 1) {
       const [known] = await Promise.all([this.store.readState(clusterStream(sourceId), CLUSTER_FOLD), this.held(context)]);
       if (known === undefined || known.state.status === 'absent') throw new Refused({ code: 'unknown-cluster', detail: `There is no cluster ${sourceId}.` });

@@ -42,7 +42,7 @@ const runOn = async (connection: Connection, { software }: Dialect, statement: C
   ];
   try {
     for (const sql of preparations) await connection.promise().query(sql);
-    const header = await stream(connection, `${explain ? EXPLAIN[software][explain] : ''}${text}`, sink);
+    const header = await streamRows(connection, `${explain ? EXPLAIN[software][explain] : ''}${text}`, sink);
     if (header === undefined) return {};
     if (header.warningStatus > 0) {
       const [warnings] = await connection.promise().query('SHOW WARNINGS');
@@ -57,7 +57,7 @@ const runOn = async (connection: Connection, { software }: Dialect, statement: C
 };
 
 /** Returns the server's summary of a statement without rows. */
-const stream = (connection: Connection, sql: string, sink: ResultSink): Promise<ResultSetHeader | undefined> =>
+export const streamRows = (connection: Connection, sql: string, sink: Pick<ResultSink, 'columns' | 'row'>): Promise<ResultSetHeader | undefined> =>
   new Promise((resolve, reject) => {
     let header: ResultSetHeader | undefined;
     connection

@@ -35,18 +35,7 @@ const run = async (client: pg.Client, { text, explain, mayWrite }: ConsoleStatem
     // After its first query a transaction cannot be made read-write. It is never committed.
     if (!mayWrite) await client.query('begin read only; select');
     connection.on('rowDescription', ({ fields }: { fields: pg.FieldDef[] }) => sink.columns(fields.map(({ name }) => name)));
-    const { command, rowCount } = await new Promise<pg.QueryResult>((resolve, reject) => {
-      // The extended protocol takes only one statement.
-      const config = { text: `${explain ? EXPLAIN[explain] : ''}${text}`, queryMode: 'extended', rowMode: 'array', types: AS_TEXT };
-      const query = new pg.Query(config, (error, result) => (error ? reject(error) : resolve(result)));
-      query.on('row', (row: (string | null)[], result) => {
-        sink.row(row);
-        // The library would keep every row.
-        result?.rows.splice(0);
-      });
-      client.query(query);
-    });
-    return CHANGING_COMMANDS.includes(command) && rowCount !== null ? { changedRows: rowCount } : {};
+    return changedRowsOf(await streamRows(client, `${explain ? EXPLAIN[explain] : ''}${text}`, (row) => sink.row(row)));
   } catch (error) {
     if (!(error instanceof pg.DatabaseError)) throw error;
     const { code = '', message, detail, hint } = error;
@@ -54,3 +43,20 @@ const run = async (client: pg.Client, { text, explain, mayWrite }: ConsoleStatem
     return { error: { code, message: isSeveral ? 'The console runs one statement at a time.' : [message, detail, hint].filter(Boolean).join('\n') } };
   }
 };
+
+/** Runs one statement, and keeps none of its rows. */
+export const streamRows = (client: pg.Client, text: string, take: (row: (string | null)[]) => void): Promise<pg.QueryResult> =>
+  new Promise((resolve, reject) => {
+    // The extended protocol takes only one statement.
+    const config = { text, queryMode: 'extended', rowMode: 'array', types: AS_TEXT };
+    const query = new pg.Query(config, (error, result) => (error ? reject(error) : resolve(result)));
+    query.on('row', (row: (string | null)[], result) => {
+      take(row);
+      // The library would keep every row.
+      result?.rows.splice(0);
+    });
+    client.query(query);
+  });
+
+export const changedRowsOf = ({ command, rowCount }: pg.QueryResult): { changedRows?: number } =>
+  CHANGING_COMMANDS.includes(command) && rowCount !== null ? { changedRows: rowCount } : {};

@@ -41,6 +41,7 @@ export const PERMISSIONS = {
   'GET /v1/clusters/{cluster}/queries/top': 'query.read',
   'GET /v1/clusters/{cluster}/load': 'query.read',
   'GET /v1/clusters/{cluster}/upgrade/rehearsal': 'query.read',
+  'GET /v1/clusters/{cluster}/schema/rehearsal': 'query.read',
   'GET /v1/clusters/{cluster}/findings': 'query.read',
   'POST /v1/clusters/{cluster}/queries/cancel': 'query.cancel',
   /** Also needs the permission for its user's password, and for a write WRITE_IN_CONSOLE. */
@@ -268,7 +269,7 @@ export const LOWEST_ROLES: Readonly<Record<Role | 'installation', readonly strin
     'keys.rotate',
     ...['cdc.enable', 'cdc.disable', 'cluster.clone', 'upgrade.rehearse', 'standby.create', 'standby.detach'],
     ...['cluster.set-replication', ALLOW_SUPERUSER],
-    ...['cluster.upgrade', 'upgrade.finish'],
+    ...['cluster.upgrade', 'upgrade.finish', 'schema.rehearse', 'schema.change'],
     ...['database.create', 'database.drop', 'user.create', 'user.drop', 'user.reset-password', 'query.write'],
     ...['migration.configure', 'migration.validate', 'migration.finish', 'migration.cancel'],
   ],

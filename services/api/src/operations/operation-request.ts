@@ -89,7 +89,8 @@ const valueOf = (name: string, field: Field): z.ZodType => {
     case 'text':
       return field.exact === true ? z.string().max(TEXT_MAX) : textField(name, z.string().max(TEXT_MAX));
     case 'secret':
-      return cleanedBy(cleanPem, z.string().max(SECRET_MAX).regex(/^[^\0\p{Cs}]*$/u, 'Expected text.')).meta({ writeOnly: true, format: 'password' });
+      return cleanedBy(field.exact ? String : cleanPem, z.string().max(SECRET_MAX).regex(/^[^\0\p{Cs}]*$/u, 'Expected text.'))
+        .meta({ writeOnly: true, format: 'password' });
     case 'number':
       return z.number();
     case 'duration':

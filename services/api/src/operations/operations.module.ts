@@ -27,6 +27,7 @@ import { operationRow, operationState, operationView, operatorVerb, planAnswer, 
 import { OperationAcceptance, OperationAnswers, OperationPlanner } from './accept-operation.js';
 import { acceptedOperation, type AcceptedOperation } from './accepted-answer.js';
 import { withEndpointChecks } from './checked-planner.js';
+import { SchemaController } from '../sql/schema.controller.js';
 import { RehearsalController } from './rehearsal.controller.js';
 import { withSinglePoints } from '../what-if/single-point-planner.js';
 import { withSuperuserScope } from './superuser-planner.js';
@@ -255,7 +256,7 @@ class PlansController {
 
 @Module({
   imports: [ClustersModule, CatalogueModule],
-  controllers: [...OPERATION_CONTROLLERS, PlansController, OperationsController, RehearsalController],
+  controllers: [...OPERATION_CONTROLLERS, PlansController, OperationsController, RehearsalController, SchemaController],
   exports: [OperationPlanner, OperationAcceptance, Schedules],
   providers: [
     OperationReader,

@@ -20,11 +20,29 @@ import { Answers, Context, type RequestContext } from '../http/requests.js';
 import { Problem } from '../problems/problem.js';
 import { OperationReader, stateOf, type OperationHistory } from './view-operation.js';
 
-const guarded = z
+export const guarded = z
   .string()
   .optional()
   .meta({ description: `Only with the permission \`${SEE_QUERY_TEXTS}\`.` });
 const plan = z.array(z.string()).readonly().optional().meta({ description: 'The lines of a plan that has changed.' });
+
+export const comparedQueryView = z.object({
+  verdict: z.enum(STATEMENT_VERDICTS).meta({ description: '`unknown`: it could not be planned before the change either.' }),
+  database: z.string(),
+  user: z.string().optional(),
+  calls: z.number(),
+  totalMs: z.number(),
+  text: guarded,
+  error: guarded,
+  before: plan,
+  after: plan,
+});
+
+/** The worst first. */
+export const viewQueries = (queries: RehearsalFindings['statements'], shown: (text?: string) => string | undefined): z.infer<typeof comparedQueryView>[] =>
+  queries
+    .map((each) => ({ ...each, text: shown(each.text), error: shown(each.error) }))
+    .sort((one, other) => STATEMENT_VERDICTS.indexOf(one.verdict) - STATEMENT_VERDICTS.indexOf(other.verdict));
 
 const rehearsalView = z
   .object({
@@ -36,19 +54,7 @@ const rehearsalView = z
     method: z.enum(['live', 'rolling', 'offline']),
     failure: z.object({ phase: z.string(), code: z.string(), message: z.string() }).optional(),
     phases: z.array(z.object({ name: z.string(), durationMs: z.number(), notice: z.string().optional() })).meta({ description: 'The completed steps.' }),
-    statements: z.array(
-      z.object({
-        verdict: z.enum(STATEMENT_VERDICTS).meta({ description: '`unknown`: the old version could not plan it either.' }),
-        database: z.string(),
-        user: z.string().optional(),
-        calls: z.number(),
-        totalMs: z.number(),
-        text: guarded,
-        error: guarded,
-        before: plan,
-        after: plan,
-      }),
-    ),
+    statements: z.array(comparedQueryView),
   })
   .meta({ id: 'Rehearsal' });
 type RehearsalView = z.infer<typeof rehearsalView>;
@@ -86,9 +92,7 @@ export class RehearsalController {
     const shown = (text?: string): string | undefined => (text !== undefined && allows(context.token, SEE_QUERY_TEXTS) ? presentQuery(text) : undefined);
     return {
       ...viewRun(await this.operations.read(context, operationId)),
-      statements: statements
-        .map((each) => ({ ...each, text: shown(each.text), error: shown(each.error) }))
-        .sort((one, other) => STATEMENT_VERDICTS.indexOf(one.verdict) - STATEMENT_VERDICTS.indexOf(other.verdict)),
+      statements: viewQueries(statements, shown),
     };
   }
 }

@@ -5,7 +5,7 @@ import { escapeLine, showDuration, showTime } from '../output/format.js';
 
 type Statement = components['schemas']['Rehearsal']['statements'][number];
 
-const statementLines = ({ verdict, database, calls, totalMs, text, error, before = [], after = [] }: Statement): string[] => [
+export const queryLines = ({ verdict, database, calls, totalMs, text, error, before = [], after = [] }: Statement): string[] => [
   '',
   `${verdict}: in ${database}, called ${calls} times, ${showDuration(Math.round(totalMs))} in total`,
   `  ${text?.replace(/\s+/g, ' ') ?? 'Its text needs the permission query.text.'}`,
@@ -27,7 +27,7 @@ export const showRehearsal: Leaf<object> = {
       ...(failure === undefined ? [] : `Failed at  ${failure.phase}: ${failure.message}`.split('\n')),
       '',
       ...phases.map(({ name, durationMs, notice = '' }) => `${name.padEnd(24)}${showDuration(durationMs).padStart(10)}  ${notice}`.trimEnd()),
-      ...statements.filter(({ verdict }) => verdict !== 'same').flatMap(statementLines),
+      ...statements.filter(({ verdict }) => verdict !== 'same').flatMap(queryLines),
     ];
     context.document(report);
     context.print(lines.map((line) => `${escapeLine(line)}\n`).join(''));

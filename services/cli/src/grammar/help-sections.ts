@@ -13,6 +13,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     drills: 'Prove a switchover, failover or restore, and report',
     databases: 'Create, list and drop databases',
     users: 'Manage database users and their passwords',
+    schema: 'Rehearse a SQL file on a copy, then apply it',
     queries: 'See, cancel and run SQL queries',
     psql: "Open the engine's client: psql, mysql or valkey-cli",
     dump: 'Write an SQL dump to standard output',

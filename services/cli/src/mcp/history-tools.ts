@@ -68,6 +68,20 @@ const getAvailabilityReport = tool({
   },
 });
 
+const getSchemaRehearsal = tool({
+  name: 'get_schema_rehearsal',
+  description:
+    'Shows the newest rehearsal of a SQL file: each statement’s time, locks and rewrites, and how far it is applied. Literals and messages are withheld. ' +
+    'To run the file, propose change-schema.',
+  input: z.strictObject({ cluster: CLUSTER, ...PAGE }),
+  run: async ({ api }, { cluster, ...page }) => {
+    const { statements, queries, failure, ...rest } = await api.GET('/v1/clusters/{cluster}/schema/rehearsal', { params: { path: { cluster } } });
+    const affected = queries.flatMap(({ verdict, calls, totalMs }) => (verdict === 'same' ? [] : { verdict, calls, totalMs }));
+    const rows = statements.map(({ text: _, ...statement }) => statement);
+    return pageOf(rows, page, (some) => ({ ...rest, failure: failure && { line: failure.line, code: failure.code }, statements: some, queries: affected }));
+  },
+});
+
 const searchAudit = tool({
   name: 'search_audit',
   description: 'Lists who did what, when and why, newest first. All given filters must match.',
@@ -126,6 +140,7 @@ export const HISTORY_TOOLS: readonly Tool[] = [
   getFailoverReport,
   getRehearsalReport,
   getAvailabilityReport,
+  getSchemaRehearsal,
   searchAudit,
   getLoadHistory,
 ];

@@ -3,10 +3,12 @@ import type { ReactNode } from 'react';
 import { answer, api, hasCode } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { useCluster } from '../clusters/cluster.js';
+import { modeOf } from '../clusters/modes.js';
 import { Empty } from '../parts/page.js';
 import { SqlConsole } from './console.js';
 import { Databases, Users } from './objects.js';
 import { ExpensiveStatements, RunningQueries } from './queries.js';
+import { SchemaChanges } from './schema-changes.js';
 
 export const DatabasesTab = (): ReactNode => {
   const cluster = useCluster();
@@ -19,6 +21,7 @@ export const DatabasesTab = (): ReactNode => {
   return (
     <Stack gap="lg">
       <SqlConsole cluster={cluster} />
+      {modeOf(cluster).hasOnePrimary && <SchemaChanges cluster={cluster} />}
       <Databases cluster={cluster} />
       <Users cluster={cluster} />
       <RunningQueries cluster={cluster} />

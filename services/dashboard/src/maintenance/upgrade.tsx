@@ -1,12 +1,12 @@
-import { Code, Text } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { answer, api, hasCode, type Cluster, type Schemas } from '../api/client.js';
 import { useLive } from '../api/live.js';
 import { declarationOf } from '../operations/declarations.js';
 import { OperationButton } from '../operations/operation-controls.js';
 import { Warning } from '../operations/plan-view.js';
-import { inWords, plural, Sentence, showBytes, showDuration, Time } from '../parts/format.js';
+import { inWords, Sentence, showBytes, showDuration, Time } from '../parts/format.js';
 import { DataTable, Facts, Link, Loaded, Section } from '../parts/page.js';
+import { ComparedQueries } from './compared-queries.js';
 
 const PHASES = {
   copying: 'The data is being copied',
@@ -90,17 +90,7 @@ export const RehearsalReport = ({ cluster: { id } }: { cluster: Cluster }): Reac
   );
 };
 
-const VERDICTS = { invalid: 'Invalid', changed: 'Another plan', unknown: 'Not compared', same: 'The same plan' } as const;
-
-const block = (text: string | undefined): ReactNode =>
-  text && (
-    <Code block style={{ whiteSpace: 'pre-wrap', overflowWrap: 'anywhere' }}>
-      {text}
-    </Code>
-  );
-
 const Report = ({ operationId, state, startedAt, from, to, method, failure, phases, statements }: Schemas['Rehearsal']): ReactNode => {
-  const differing = statements.filter(({ verdict }) => verdict !== 'same').map((statement, index) => ({ ...statement, key: String(index) }));
   return (
     <>
       <Facts>
@@ -113,29 +103,7 @@ const Report = ({ operationId, state, startedAt, from, to, method, failure, phas
         keyOf={({ name }) => name}
         columns={{ Phase: ({ name }) => inWords(name), Duration: ({ durationMs }) => showDuration(durationMs), Finding: ({ notice }) => notice }}
       />
-      <Text>
-        {statements.length === 0
-          ? 'No statements were compared.'
-          : `Plans unchanged: ${statements.length - differing.length} of ${plural(statements.length, 'statement')}.`}
-      </Text>
-      {differing.length > 0 && (
-        <DataTable
-          label="Statements"
-          rows={differing}
-          keyOf={({ key }) => key}
-          columns={{
-            Verdict: ({ verdict }) => VERDICTS[verdict],
-            Statement: ({ text, database, calls, totalMs }) => (
-              <>
-                {block(text)}
-                {database}: {plural(calls, 'call')}, {showDuration(totalMs)}
-              </>
-            ),
-            Before: ({ before }) => block(before?.join('\n')),
-            After: ({ after, error }) => block(error ?? after?.join('\n')),
-          }}
-        />
-      )}
+      <ComparedQueries queries={statements} />
     </>
   );
 };

@@ -12,6 +12,7 @@ export interface Field {
   readonly description: string;
   readonly of?: readonly (string | number)[];
   readonly required?: boolean;
+  readonly exact?: boolean;
   readonly example?: string | number;
   /** The option of the command line, where it is not the field's name. Without an argument it stands for `means`. */
   readonly option?: string;

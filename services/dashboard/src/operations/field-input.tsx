@@ -80,8 +80,8 @@ export const FieldInput = (props: FieldProps): ReactNode => {
     case 'text':
       return <TextInput {...typed} value={(value as string | undefined) ?? ''} onChange={({ target }) => change(target.value || undefined)} />;
     case 'secret':
-      // A password field would drop the line breaks of a certificate.
-      if (declared.description.includes('PEM')) return lines(value as string | undefined, String);
+      // A password field would drop the line breaks of a certificate or a file.
+      if (declared.exact === true || declared.description.includes('PEM')) return lines(value as string | undefined, String);
       return <TextInput {...typed} type="password" onChange={({ target }) => change(target.value || undefined)} />;
     case 'texts':
     case 'networks':

@@ -12,7 +12,7 @@ export type Plan = Schemas['OperationPlan'];
 const costOf = ({ cost }: Plan): string => (cost === undefined || cost.items.length === 0 ? 'No change' : showCost(cost, 'exceptZero'));
 
 const pauseOf = ({ kind, expectedWritePauseMs, steps }: Plan): string => {
-  if (kind === declarationOf('clusters upgrade --rehearse').name) return 'None: it runs on a copy';
+  if ([declarationOf('clusters upgrade --rehearse').name, declarationOf('schema rehearse').name].includes(kind)) return 'None: it runs on a copy';
   if (MAKE_CLUSTERS.includes(kind)) return 'None: the cluster has no clients yet';
   if ([declarationOf('standbys configure').name, declarationOf('standbys detach').name].includes(kind)) return 'None: the source is not paused';
   if (expectedWritePauseMs > 0) return `About ${showDuration(expectedWritePauseMs)}`;

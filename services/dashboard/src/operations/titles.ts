@@ -73,6 +73,8 @@ export const OPERATION_TITLES: Readonly<Record<string, string>> = {
   'standbys switch': 'Switch sites',
   'standbys detach': 'Detach standby',
   'databases create': 'Create database',
+  'schema rehearse': 'Rehearse schema change',
+  'schema apply': 'Apply schema change',
   'databases drop': 'Drop database',
   'users create': 'Create user',
   'users drop': 'Drop user',

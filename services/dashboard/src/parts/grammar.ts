@@ -1,7 +1,7 @@
 // Reads what people type as the API and the command line do: see docs/reference/input.md.
 import { inLocalZone, readTime, type Reading } from '../../../../domain/src/grammar/index.js';
 
-export { DRILL_KINDS } from '../../../../domain/src/grammar/index.js';
+export { DRILL_KINDS, effectsInWords } from '../../../../domain/src/grammar/index.js';
 export { mayHoldPassword, readDuration, readNumber, readSize, splitList, WEEKDAYS, writeDuration, type Reading } from '../../../../domain/src/grammar/index.js';
 
 /** `disk=nvme, env=prod`. */

@@ -5,6 +5,7 @@ import { CLUSTERS } from './building.js';
 import { CATALOGUE_SCENES } from './catalogue.js';
 import { PEER_PASSWORD_SCENES } from './peer-passwords.js';
 import { TOPOLOGY_SCENES } from './topologies.js';
+import { SCHEMA_SCENES } from './schema.js';
 import { TRANSFER_SCENES } from './transfers.js';
 
 export { ENGINE_MOVES } from './moves.js';
@@ -12,6 +13,7 @@ export const ENGINE_SCENES: readonly Scene[] = [
   ...TOPOLOGY_SCENES,
   ...BACKUP_SCENES,
   ...TRANSFER_SCENES,
+  ...SCHEMA_SCENES,
   ...CATALOGUE_SCENES,
   ...BORROWING_SCENES,
   ...PEER_PASSWORD_SCENES,

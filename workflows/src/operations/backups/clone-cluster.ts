@@ -10,7 +10,7 @@ import {
   type DeployClusterInput,
   type Refusal,
 } from '@holdfast/domain';
-import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
+import { operation, type InputOf } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { requireWholeKey } from '../shared/fields/bucket-fields.js';
 import { withInheritance } from '../shared/copies/inheritance.js';
@@ -42,7 +42,7 @@ export const cloneCluster = operation<typeof INPUT, DeployClusterInput>({
     if (deleteAfterMs !== undefined && (deleteAfterMs < DELETE_AFTER_MS.min || deleteAfterMs > DELETE_AFTER_MS.max)) {
       return { refusal: invalid({ field: 'deleteAfterMs', code: 'invalid-duration', detail: DELETE_AFTER_RULE }) };
     }
-    const resolved = asked.at === undefined ? deploymentOfPresent(subject, asked) : deploymentFrom(subject, asked, 'clone');
+    const resolved = asked.at === undefined ? inheriting(subject, deploymentOfPresent(subject, asked)) : deploymentFrom(subject, asked, 'clone');
     const { id, name } = subject.cluster;
     return 'input' in resolved ? { input: { ...resolved.input, clonedFrom: { id, name }, ...(deleteAfterMs !== undefined && { deleteAfterMs }) } } : resolved;
   },
@@ -56,7 +56,11 @@ export const cloneCluster = operation<typeof INPUT, DeployClusterInput>({
   },
 });
 
-const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTORE_INPUT>): Resolved<DeployClusterInput> => {
+type Copy = { readonly input: DeployClusterInput } | { readonly refusal: Refusal };
+
+const inheriting = (subject: BackupSubject, copy: Copy): Copy => ('refusal' in copy ? copy : { input: withInheritance('clone', subject, copy.input) });
+
+export const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTORE_INPUT>): Copy => {
   const refusal = refuseWiderCopy(subject.cluster, asked) ?? whyNoPresent(subject);
   if (refusal !== undefined) return { refusal };
   const { cluster, backups } = subject;
@@ -70,7 +74,7 @@ const deploymentOfPresent = (subject: BackupSubject, asked: InputOf<typeof RESTO
   };
   // The newest backup tells how large the machines must be, and which extensions they need.
   const { id = '', parts = [] } = backups.backups.at(-1) ?? {};
-  return { input: withInheritance('clone', subject, deploymentOf(cluster, asked, { shape, parts }, { backupId: id, backupAt: '', isPresent: true })) };
+  return { input: deploymentOf(cluster, asked, { shape, parts }, { backupId: id, backupAt: '', isPresent: true }) };
 };
 
 const whyNoPresent = (subject: BackupSubject): Refusal | undefined => {

@@ -1,17 +1,8 @@
 // The steps of a rehearsal. It runs those of the upgrade, without what they do for clients and backups. All can be cancelled.
-import {
-  exchangeNodes,
-  topologyOf,
-  type ClusterNode,
-  type ClusterShape,
-  type DeployClusterInput,
-  type Rehearsal,
-  type RestoreSource,
-  type Topology,
-} from '@holdfast/domain';
-import type { ForwardStep, RunbookGiven, StepResult, StepTools } from '../../lib/operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, setParameters, shardsOf } from '../shared/common-steps.js';
-import { neverForPeers } from '../shared/peers-rules.js';
+import { exchangeNodes, type ClusterNode, type ClusterShape, type DeployClusterInput, type Rehearsal, type RestoreSource } from '@holdfast/domain';
+import type { ForwardStep, RunbookGiven, StepResult } from '../../lib/operation.js';
+import { GOES_WITH_THE_MACHINE, newNodes } from '../shared/common-steps.js';
+import { BRIEF, LONG } from '../shared/copies/rehearsal-copy.js';
 import type { NamedSteps } from '../shared/copies/switch-to-copy.js';
 import { swapNodes, type SwapStep } from '../shared/copies/upgrade-switch.js';
 import { checkData, type CheckStep } from './upgrade-cluster.in-place.js';
@@ -20,11 +11,6 @@ import { upgradeTogether, type ConversionStep } from './upgrade-cluster.offline.
 
 export type RehearsalInput = DeployClusterInput & { readonly source: RestoreSource & { readonly rehearsal: Rehearsal } };
 type Given = RunbookGiven<RehearsalInput>;
-type Work = (tools: StepTools) => Promise<unknown>;
-
-const BRIEF = { deadline: '1h', noUndo: GOES_WITH_THE_MACHINE } as const;
-const LONG = { ...BRIEF, deadline: '12h' } as const;
-const idsOf = (nodes: readonly ClusterNode[]): string[] => nodes.map(({ id }) => id);
 
 type Difference = 'omitted' | ({ readonly name?: string } & Partial<Pick<ForwardStep<unknown>, 'title' | 'deadline' | 'do'>>);
 
@@ -39,39 +25,13 @@ const rehearsing = <Name extends string>(given: Given, differences: Record<Name,
 };
 
 /** Before the machines are made, so that the report also shows a failure to make them. */
-const beginReport = ({ input: { source }, step }: Given): void => {
+export const beginReport = ({ input: { source }, step }: Given): void => {
   step('read-statements', {
     title: `Begin the report, and read the most expensive statements of ${source.rehearsal.name}.`,
     deadline: '5m',
     do: ({ rehearsal }) => rehearsal.beginRehearsal(source.clusterId),
     noUndo: 'The report says how the rehearsal ended.',
   });
-};
-
-export const startCopy = (given: Given): ClusterNode[] => {
-  const { cluster, input, step } = given;
-  const { source } = input;
-  const { name: topology, hasShardPrimaries, roles } = topologyOf(cluster);
-  const places = Array.from({ length: input.nodes }, () => ({ role: roles.primary }));
-  const nodes = hasShardPrimaries ? newShards(cluster, { first: 1, count: input.shards ?? 0, plan: cluster.plan }) : newNodes(cluster, places, cluster.plan);
-  const [firstId = '', ...otherIds] = idsOf(nodes);
-  const starts: Record<Topology, Work> = {
-    peers: neverForPeers,
-    'primary-replica': ({ engine }) => engine.startPrimary(firstId),
-    group: async ({ group }) => {
-      await group.bootstrapGroup(firstId, idsOf(nodes));
-      for (const id of otherIds) await group.joinGroup(id, idsOf(nodes));
-    },
-    slots: async ({ shards, each }) => {
-      await each(nodes, ({ id }) => shards.startEmptyNode(id));
-      await shards.formCluster(shardsOf(nodes));
-    },
-  };
-  makeNodes(given, nodes, { endpoint: false, source, beforeMachines: () => beginReport(given) });
-  step('start-copy', { ...LONG, title: `Start the copy in version ${cluster.version}.`, nodes, do: starts[topology] });
-  if (source.parameters !== undefined) setParameters(given, nodes, source.parameters);
-  step('plan-statements', { ...BRIEF, title: `Plan the statements in version ${cluster.version}.`, do: ({ rehearsal }) => rehearsal.planStatements() });
-  return nodes;
 };
 
 const compareStatements = ({ input: { source }, step }: Given): void => {

@@ -14,7 +14,8 @@ import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
-import { rehearseInPlace, rehearseLive, startCopy, type RehearsalInput } from './rehearse-upgrade.steps.js';
+import { discardCopy, nameOfCopy, startCopy } from '../shared/copies/rehearsal-copy.js';
+import { beginReport, rehearseInPlace, rehearseLive, type RehearsalInput } from './rehearse-upgrade.steps.js';
 import { deploymentOf, refuseDeployment } from '../backups/restore-backup.js';
 import { choose } from './upgrade-cluster.js';
 
@@ -26,13 +27,6 @@ const INPUT = {
   ...SIZE_FIELDS,
 } as const;
 
-/** Leaves room for the suffix in a name of 63 characters. */
-const NAME_CHARACTERS_MAX = 53;
-
-/**
- * The copy is a cluster of its own whose deployment never completes. So the source is not locked, the copy is neither watched nor backed up,
- * and a failure removes it as it would any deployment.
- */
 export const rehearseUpgrade = operation<typeof INPUT, RehearsalInput>({
   name: REHEARSAL,
   summary: 'Tries an upgrade on a copy from the backups, and reports failures, times and changed query plans.',
@@ -47,33 +41,10 @@ export const rehearseUpgrade = operation<typeof INPUT, RehearsalInput>({
   withBackups: (input, subject) => resolve(input, subject),
   refuse: refuseDeployment,
   runbook: (given) => {
-    const { cluster, input, forwardStep } = given;
-    const { name, method } = input.source.rehearsal;
-    const restored = startCopy(given);
+    const { name, method } = given.input.source.rehearsal;
+    const restored = startCopy(given, () => beginReport(given));
     const nodes = [...restored, ...(method === 'live' ? rehearseLive : rehearseInPlace)(given, restored)];
-    forwardStep('destroy-machines', {
-      title: 'Destroy the copy’s machines.',
-      nodes,
-      deadline: '30m',
-      do: ({ machines, each }) => each(nodes, ({ id }) => machines.destroyNode(id)),
-      skippable: true,
-    });
-    forwardStep('discard-copy', {
-      title: `Remove ${cluster.name} and its passwords.`,
-      deadline: '1m',
-      do: async ({ record }) => {
-        await record({ type: 'ClusterDiscarded' });
-        return { notice: `The report: ./holdfast clusters rehearsal ${name}` };
-      },
-    });
-    return {
-      nodesTouched: nodes,
-      makes: nodes,
-      whenLate: 'undo',
-      dataAtRisk: `Nothing: ${name} and its backups are only read.`,
-      warnings: [`The copy is listed as the cluster ${cluster.name}${cluster.cloud ? ', and billed,' : ''} until the rehearsal ends.`],
-      undo: 'There is nothing to undo.',
-    };
+    return discardCopy(given, nodes, name, `The report: ./holdfast clusters rehearsal ${name}`);
   },
 });
 
@@ -101,12 +72,7 @@ const resolve = (input: InputOf<typeof INPUT>, subject: BackupSubject): Resolved
   };
   const shape = shapes[topologyOf(cluster).name];
   const source = { clusterId: cluster.id, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }) };
-  const copy = deploymentOf(
-    cluster,
-    { ...asked, name: `${name.slice(0, NAME_CHARACTERS_MAX)}-rehearsal`, nodes: shape.nodes, noBackups: true },
-    backup,
-    source,
-  );
+  const copy = deploymentOf(cluster, { ...asked, name: nameOfCopy(name), nodes: shape.nodes, noBackups: true }, backup, source);
   const rehearsal = { name, version, method: choice.method, hasWayBack: choice.noWayBack === undefined };
   return { input: { ...copy, ...shape, source: { ...source, ...copy.source, rehearsal } }, refusal: parameterRefusal(spec, cluster, version) };
 };

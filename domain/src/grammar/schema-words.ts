@@ -1,0 +1,20 @@
+import type { TableLock } from '../ports/schema-changer.js';
+import type { RehearsedStatement } from '../schema/schema-change.js';
+
+const EFFECTS: Readonly<Record<TableLock['blocks'], string>> = {
+  nothing: 'blocks no client',
+  briefly: 'blocks clients briefly',
+  writes: 'blocks writes',
+  'reads-and-writes': 'blocks reads and writes',
+};
+
+/** What a statement did on the copy, as phrases. */
+export const effectsInWords = ({
+  locks,
+  rewrites,
+  changedRows,
+}: Pick<RehearsedStatement, 'locks' | 'rewrites'> & { changedRows?: number | undefined }): string[] => [
+  ...locks.map(({ table, mode, blocks }) => `${mode} on ${table} (${EFFECTS[blocks]})`),
+  ...rewrites.map((table) => `rewrites ${table}`),
+  ...(changedRows === undefined ? [] : [`changes ${changedRows} ${changedRows === 1 ? 'row' : 'rows'}`]),
+];
