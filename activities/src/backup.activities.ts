@@ -31,7 +31,8 @@ import {
   type RetentionPolicy,
   type TakenBackup,
 } from '@holdfast/domain';
-import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities, StepContext } from '@holdfast/workflows/contracts';
+import type { BackupActivities, BackupInspectionActivities, BackupKeyActivities, BackupOrder, InheritanceActivities } from '@holdfast/workflows/contracts';
+import type { RowActivities, StepContext } from '@holdfast/workflows/contracts';
 import { flushAny } from './lib/backups/archiving-nodes.js';
 import { afterPromotion, attachEra, type BackupAccess } from './lib/backups/backup-access.js';
 import {
@@ -55,7 +56,7 @@ import { admitPeerClients } from './lib/peers/peer-clients.js';
 
 /** Takes, verifies, restores and deletes backups. */
 export class BackupActivitiesOnRepositories implements Omit<BackupActivities, keyof BackupInspectionActivities | keyof InheritanceActivities |
-  keyof BackupKeyActivities |
+  keyof BackupKeyActivities | keyof RowActivities |
   'copyLastBackup' | 'captureSource' | 'shutOutClients' | 'adoptSettings' | 'endArchiving' | 'stopReplaced' | 'expectUnrouted' | 'hasNode' | 'areNodesUp'> {
   constructor(
     private readonly clusters: ClusterAccess,

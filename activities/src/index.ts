@@ -53,6 +53,7 @@ import { ResizeActivitiesOnProviders } from './resize.activities.js';
 import { ResyncActivities } from './resync.activities.js';
 import { NodeResyncActivities } from './resync-nodes.activities.js';
 import { RollingActivitiesOnOthers } from './rolling.activities.js';
+import { RowActivitiesOnDriver } from './row.activities.js';
 import { ShardActivitiesOnDriver } from './shard.activities.js';
 import { SiteSwitchActivities } from './site-switch.activities.js';
 import { FollowingActivities } from './standby.activities.js';
@@ -122,6 +123,7 @@ export const createActivities = (ports: ActivityPorts): AllActivities => {
     ...methodsOf<Pick<MachineActivities, keyof AccessActivities>>(new AccessActivities(clusters)),
     ...methodsOf<BackupInspectionActivities>(new BackupInspectionActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupActivitiesOnRepositories>>(new BackupActivitiesOnRepositories(clusters, ports)),
+    ...methodsOf<Pick<BackupActivities, keyof RowActivitiesOnDriver>>(new RowActivitiesOnDriver(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupKeyRotation>>(new BackupKeyRotation(clusters, ports)),
     ...methodsOf<Pick<BackupActivities, keyof BackupCopying>>(new BackupCopying(ledger, ports)),
     ...methodsOf<Pick<BackupActivities, keyof CloneActivities>>(new CloneActivities(ledger, ports)),

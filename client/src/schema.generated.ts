@@ -2088,6 +2088,91 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/clusters/{cluster}/rows": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Shows the comparison of tables with their past, if there is one. */
+        get: operations["rows.show"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rows/compare": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Compares tables with a past time or a former primary, and shows which rows are missing or changed. */
+        post: operations["comparerows.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rows/discard": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Removes a comparison with the rows that it has set aside. Restored rows stay. */
+        post: operations["discardrows.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rows/restore": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Gives back the rows and dropped tables that a comparison has found, and keeps later writes. */
+        post: operations["restorerows.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/clusters/{cluster}/rows/undo": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Takes back a restore of rows, except rows that were written or referred to since. */
+        post: operations["undorowrestore.request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/clusters/{cluster}/schedule": {
         parameters: {
             query?: never;
@@ -6011,6 +6096,45 @@ export interface components {
             /** @enum {string} */
             operation: "rotate-backup-key";
         } | {
+            input?: {
+                /**
+                 * @description A time before the mistake. Default: the time being inspected.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                at?: string;
+                /** @description Their database. Default: the application’s. */
+                database?: string;
+                /**
+                 * @description Compare with this former primary’s preserved data, which is being inspected.
+                 * @example shop-2
+                 */
+                node?: string;
+                /** @description A table, in PostgreSQL with its schema unless that is public. */
+                tables: string[];
+                /** @description A time just after the mistake. Later deletions and updates are then told from it. */
+                until?: string;
+            };
+            /** @enum {string} */
+            operation: "compare-rows";
+        } | {
+            input?: {
+                /**
+                 * @description Also put back the rows in conflict, over what may be later writes.
+                 * @enum {boolean}
+                 */
+                overwriteConflicts?: true;
+            };
+            /** @enum {string} */
+            operation: "restore-rows";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "undo-row-restore";
+        } | {
+            input?: Record<string, never>;
+            /** @enum {string} */
+            operation: "discard-rows";
+        } | {
             input?: Record<string, never>;
             /** @enum {string} */
             operation: "drill-switchover";
@@ -6908,6 +7032,69 @@ export interface components {
             /** @description Whether retune-cluster would change a setting. */
             outdated: boolean;
         };
+        ComparedRows: {
+            comparison?: {
+                /** Format: date-time */
+                at?: string;
+                /** Format: date-time */
+                changedAt: string;
+                database: string;
+                /** Format: date-time */
+                expiresAt: string;
+                id: string;
+                /** @description The former primary, in place of `at`. */
+                node?: string;
+                /**
+                 * @description `restoring` also after a restore that has failed.
+                 * @enum {string}
+                 */
+                state: "comparing" | "compared" | "restoring" | "restored" | "undone";
+                tables: {
+                    /** @description Rows that only today’s table has. They are kept. */
+                    added: number;
+                    counts: {
+                        /** @description Changed before `until`, and not since. */
+                        changed: number;
+                        /** @description Today’s state may be a later write. */
+                        conflict: number;
+                        /** @description Changed or deleted only after `until`. They are kept. */
+                        later: number;
+                        /** @description No row has their key. */
+                        missing: number;
+                        /** @description Of all these, those that are restored. */
+                        restored: number;
+                        /** @description Those that the last restore or undo has skipped. */
+                        skipped: number;
+                    };
+                    isDropped: boolean;
+                    name: string;
+                    readonly notes: string[];
+                    /** @description Skipped rows first, then conflicts. Only with the permissions `query.text` and `credentials.administrator`. */
+                    readonly samples?: {
+                        isRestored: boolean;
+                        key: {
+                            [key: string]: string | null;
+                        };
+                        /** @enum {string} */
+                        kind: "missing" | "changed" | "conflict" | "later";
+                        /** @description With `present`, only the columns that differ. Long values are cut. */
+                        past: {
+                            [key: string]: string | null;
+                        };
+                        present?: {
+                            [key: string]: string | null;
+                        };
+                        /**
+                         * @description Why the last restore or undo has skipped it.
+                         * @enum {string}
+                         */
+                        problem?: "written-since" | "duplicate" | "foreign-key" | "referenced" | "refused" | "locked";
+                    }[];
+                }[];
+                /** Format: date-time */
+                until?: string;
+            };
+        };
         CompareMigrationBody: {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
@@ -6915,6 +7102,30 @@ export interface components {
             planHash?: string;
             /** @description The reason, recorded in the events. */
             reason?: string;
+        };
+        CompareRowsBody: {
+            /**
+             * @description A time before the mistake. Default: the time being inspected.
+             * @example 2026-11-21T12:00:01Z
+             */
+            at?: string;
+            /** @description Their database. Default: the application’s. */
+            database?: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /**
+             * @description Compare with this former primary’s preserved data, which is being inspected.
+             * @example shop-2
+             */
+            node?: string;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description A table, in PostgreSQL with its schema unless that is public. */
+            tables: string[];
+            /** @description A time just after the mistake. Later deletions and updates are then told from it. */
+            until?: string;
         };
         Comparison: {
             /** @description The id of a running operation. Wait for it, and compare again. */
@@ -7958,6 +8169,14 @@ export interface components {
         DisablePoolBody: {
             /** @description The name of the target, typed as confirmation. */
             confirm: string;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
+        DiscardRowsBody: {
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
@@ -9278,7 +9497,7 @@ export interface components {
             undone?: string[];
         };
         /** @enum {string} */
-        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "drill-switchover" | "drill-failover" | "drill-restore" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "rehearse-schema-change" | "change-schema" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
+        OperationKind: "deploy-cluster" | "add-node" | "promote-node" | "remove-node" | "drain-node" | "undrain-node" | "reboot-node" | "inspect-node" | "end-inspection" | "resync-cluster" | "enable-pool" | "disable-pool" | "enable-acme" | "disable-acme" | "fail-over-cluster" | "repair-cluster" | "replace-endpoint" | "configure-cluster" | "restrict-access" | "renew-certificates" | "stop-cluster" | "start-cluster" | "delete-cluster" | "add-extensions" | "reboot-cluster" | "set-replication" | "set-priority" | "release-cluster" | "retune-cluster" | "resize-cluster" | "update-cluster" | "move-endpoint" | "upgrade-cluster" | "roll-back-upgrade" | "finish-upgrade" | "restore-in-place" | "revert-restore" | "accept-restore" | "inspect-backup" | "end-backup-inspection" | "rotate-backup-key" | "compare-rows" | "restore-rows" | "undo-row-restore" | "discard-rows" | "drill-switchover" | "drill-failover" | "drill-restore" | "create-standby" | "configure-standby" | "switch-site" | "detach-standby" | "enable-cdc" | "disable-cdc" | "drop-cdc-slot" | "rotate-credentials" | "retire-credentials" | "rotate-ca" | "retire-ca" | "rotate-passwords" | "rotate-machine-keys" | "create-database" | "drop-database" | "create-user" | "drop-user" | "reset-user-password" | "rehearse-schema-change" | "change-schema" | "back-up-cluster" | "verify-backup" | "restore-backup" | "delete-backup" | "undelete-cluster" | "clone-cluster" | "rehearse-upgrade" | "configure-migration" | "validate-migration" | "start-migration" | "compare-migration" | "cut-over-migration" | "roll-back-migration" | "finish-migration" | "cancel-migration" | "repeat-request";
         OperationList: {
             items: components["schemas"]["OperationRow"][];
             nextCursor?: string;
@@ -10895,6 +11114,85 @@ export interface components {
             inWindow?: boolean;
             /** @enum {string} */
             operation: "rotate-backup-key";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description A time before the mistake. Default: the time being inspected.
+                 * @example 2026-11-21T12:00:01Z
+                 */
+                at?: string;
+                /** @description Their database. Default: the application’s. */
+                database?: string;
+                /**
+                 * @description Compare with this former primary’s preserved data, which is being inspected.
+                 * @example shop-2
+                 */
+                node?: string;
+                /** @description A table, in PostgreSQL with its schema unless that is public. */
+                tables: string[];
+                /** @description A time just after the mistake. Later deletions and updates are then told from it. */
+                until?: string;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "compare-rows";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: {
+                /**
+                 * @description Also put back the rows in conflict, over what may be later writes.
+                 * @enum {boolean}
+                 */
+                overwriteConflicts?: true;
+            };
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "restore-rows";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "undo-row-restore";
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+            /** @description If the same is already proposed and open, returns that proposal instead of a new one. */
+            reuse?: boolean;
+        } | {
+            /** @description Id or name; absent for a deployment. */
+            cluster?: string;
+            input?: Record<string, never>;
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @enum {string} */
+            operation: "discard-rows";
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
             planHash?: string;
             /** @description The reason, recorded in the events. */
@@ -12676,6 +12974,19 @@ export interface components {
             /** @description Clouds: the machine type. Default: the cheapest that fits the plan, or that of the existing nodes. */
             size?: string;
         };
+        RestoreRowsBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /**
+             * @description Also put back the rows in conflict, over what may be later writes.
+             * @enum {boolean}
+             */
+            overwriteConflicts?: true;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
+        };
         RestrictAccessBody: {
             /** @description Addresses and ranges to add to the current list. */
             add?: string[];
@@ -13455,7 +13766,7 @@ export interface components {
             /** @description Events identify the actor as `token:NAME`. A name cannot be reused, even after the token is revoked. */
             name: string;
             /** @description Defaults to, and cannot exceed, the permissions of the creating token. */
-            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "drill.failover" | "drill.restore" | "drill.switchover" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "schema.change" | "schema.rehearse" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
+            permissions?: ("access.write" | "account.delete-resource" | "account.inspect" | "account.read" | "account.write" | "acme.disable" | "acme.enable" | "alert.answer" | "alert.configure" | "alert.read" | "audit.export" | "audit.read" | "backup.configure" | "backup.create" | "backup.delete" | "backup.destroy" | "backup.download" | "backup.end-inspection" | "backup.import" | "backup.inspect" | "backup.key" | "backup.read" | "backup.restore" | "backup.rotate-key" | "backup.verify" | "ca.retire" | "ca.rotate" | "catalogue.read" | "cdc.disable" | "cdc.drop-slot" | "cdc.enable" | "cluster.certify" | "cluster.clone" | "cluster.configure" | "cluster.create" | "cluster.delete" | "cluster.fail-over" | "cluster.logs" | "cluster.maintain" | "cluster.metrics" | "cluster.plan" | "cluster.read" | "cluster.reboot" | "cluster.release" | "cluster.repair" | "cluster.resize" | "cluster.resync" | "cluster.retune" | "cluster.set-replication" | "cluster.start" | "cluster.stop" | "cluster.undelete" | "cluster.update" | "cluster.upgrade" | "codec.decode" | "credentials.administrator" | "credentials.read" | "credentials.retire" | "credentials.rotate" | "database.create" | "database.drop" | "database.read" | "drill.failover" | "drill.restore" | "drill.switchover" | "endpoint.move" | "endpoint.replace" | "extension.add" | "extension.allow-superuser" | "host.read" | "host.write" | "keys.rotate" | "machine.read" | "machine.write" | "member.read" | "member.write" | "metrics.read" | "migration.cancel" | "migration.compare" | "migration.configure" | "migration.cut-over" | "migration.finish" | "migration.logs" | "migration.roll-back" | "migration.start" | "migration.validate" | "node.add" | "node.drain" | "node.end-inspection" | "node.inspect" | "node.promote" | "node.reboot" | "node.remove" | "node.set-priority" | "node.terminal" | "node.undrain" | "notifier.write" | "operation.answer" | "operation.override" | "operation.read" | "passwords.rotate" | "pool.disable" | "pool.enable" | "project.cost-limit" | "project.four-eyes" | "project.manage" | "proposal.create" | "proposal.decide" | "proposal.read" | "query.cancel" | "query.read" | "query.run" | "query.text" | "query.write" | "restore.accept" | "restore.replace" | "restore.revert" | "rows.compare" | "rows.discard" | "rows.restore" | "rows.undo" | "schema.change" | "schema.rehearse" | "settings.protect" | "standby.configure" | "standby.create" | "standby.detach" | "standby.switch" | "token.read" | "token.write" | "upgrade.finish" | "upgrade.rehearse" | "upgrade.roll-back" | "user.create" | "user.drop" | "user.reset-password")[];
             /** @description The reason, recorded in the events. */
             reason?: string;
             /** @description Id or name of the service account that owns the token; needs the permission `member.write`. By default the token is yours. */
@@ -13558,6 +13869,14 @@ export interface components {
             size?: string;
             /** @description Provider ssh: the minimum number of zones that the nodes must span, even after later changes. */
             zones?: number;
+        };
+        UndoRowRestoreBody: {
+            /** @description Start it in the cluster’s next maintenance window. */
+            inWindow?: boolean;
+            /** @description The hash of the confirmed plan: 412 if the plan has changed. */
+            planHash?: string;
+            /** @description The reason, recorded in the events. */
+            reason?: string;
         };
         UndrainNodeBody: {
             /** @description Start it in the cluster’s next maintenance window. */
@@ -18903,6 +19222,201 @@ export interface operations {
         };
         responses: {
             /** @description Replaces the passwords with which Holdfast, the replicas, the pool and the health check log in. Clients keep theirs. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "rows.show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Shows the comparison of tables with their past, if there is one. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ComparedRows"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "comparerows.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["CompareRowsBody"];
+            };
+        };
+        responses: {
+            /** @description Compares tables with a past time or a former primary, and shows which rows are missing or changed. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "discardrows.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["DiscardRowsBody"];
+            };
+        };
+        responses: {
+            /** @description Removes a comparison with the rows that it has set aside. Restored rows stay. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "restorerows.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RestoreRowsBody"];
+            };
+        };
+        responses: {
+            /** @description Gives back the rows and dropped tables that a comparison has found, and keeps later writes. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["AcceptedOperation"];
+                };
+            };
+            /** @description A problem. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    "undorowrestore.request": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description Makes a retry of this request return the same response. */
+                "Idempotency-Key"?: string;
+                /** @description From a comparison: 412 if somebody has changed the cluster since. */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description Id or name. */
+                cluster: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["UndoRowRestoreBody"];
+            };
+        };
+        responses: {
+            /** @description Takes back a restore of rows, except rows that were written or referred to since. */
             202: {
                 headers: {
                     [name: string]: unknown;

@@ -22,7 +22,7 @@ const LIMIT_MS = 3_600_000;
 const SAME_RATIO_MAX = 1.1;
 const PHASES = ['backup', 'verification', 'restore', "replica's copy"] as const;
 
-type Usage = Record<'ms' | 'apiMb' | 'workerMb' | 'backgroundMb' | 'totalMb', number>;
+export type Usage = Record<'ms' | 'apiMb' | 'workerMb' | 'backgroundMb' | 'totalMb', number>;
 type Round = Record<(typeof PHASES)[number], Usage>;
 
 export const backupMemory: Benchmark = {
@@ -84,7 +84,7 @@ const measure = async (stack: TestStack, { location, login }: S3Server): Promise
   return { backup, verification, restore, "replica's copy": copy };
 };
 
-const watcherOf = async ({ env }: TestStack): Promise<(work: () => Promise<unknown>) => Promise<Usage>> => {
+export const watcherOf = async ({ env }: TestStack): Promise<(work: () => Promise<unknown>) => Promise<Usage>> => {
   const parts = await new Stack(env, REPOSITORY_ROOT).status();
   const [api, worker] = ['api', 'worker'].map((part) => parts.find(({ name }) => name === part)?.pid);
   const children = readFileSync(`/proc/${worker}/task/${worker}/children`, 'utf8').trim().split(' ');

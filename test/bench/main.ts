@@ -40,6 +40,7 @@ import { failoverOverSsh } from './failover-ssh.js';
 import { replay } from './replay.js';
 import { resharding } from './resharding.js';
 import { resync } from './resync.js';
+import { rows } from './rows.js';
 import { sites } from './sites.js';
 import { stepOverhead } from './step-overhead.js';
 import { pauses } from './pauses.js';
@@ -61,6 +62,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   collecting,
   logFlood,
   loadStorage,
+  rows,
   whatIf,
 ];
 

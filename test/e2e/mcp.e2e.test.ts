@@ -248,6 +248,17 @@ describe('an agent reads the reports of', () => {
     expect(report['statements']?.[0]).toMatchObject({ verdict: 'invalid', calls: 1 });
   });
 
+  it('a comparison of rows, without the rows', async () => {
+    await sql(`create table lost (id int primary key); insert into lost values (31415926)`);
+    await run(stack, `backups create ${cluster} --wait`);
+    const at = (await agent.all('list_backups', { cluster }))[0]?.['at'];
+    await sql('delete from lost');
+    await holdsSoon(() => run(stack, `rows compare ${cluster} --table lost --at ${String(at)} --wait`), PATIENCE_MS);
+    const shown = await agent.call('get_row_comparison', { cluster });
+    expect(shown).toMatchObject({ comparison: { tables: [{ counts: { missing: 1 } }] } });
+    expect(JSON.stringify(shown)).not.toContain('31415926');
+  });
+
   it('a failover and its alert', async () => {
     const { machinesDirectory: rootDirectory, tools: toolsDirectory } = stack.configuration;
     const old = servingPrimaryOf(await readCluster(stack, cluster));

@@ -19,13 +19,14 @@ beforeAll(async () => {
 afterAll(() => stack?.stop(), LIMIT_MS);
 
 it(
-  'the tutorial survives a crash of the primary, and recovers a dropped table',
+  'the tutorial survives a crash of the primary, restores to a time, and gives deleted rows back',
   async () => {
     const page = readFileSync(join(REPOSITORY_ROOT, 'docs/tutorial/first-cluster.md'), 'utf8');
     const blocks = [...page.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block]) => block);
     const output = await runShell([COMMAND, ...blocks].join('\n'), { env: stack.env });
     expect(output).toMatch(/^Failover +tutorial: /m);
-    expect(output).toContain('anchor, rope, chain');
+    expect(output).toMatch(/anchor, rope, chain$/m);
+    expect(output).toContain('anchor, rope, chain, sail');
   },
   LIMIT_MS,
 );

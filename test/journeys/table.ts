@@ -43,7 +43,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['8.0', '8.4', '9.7'],
     repository: 'local',
-    kills: ['migrate', 'users', 'credentials', 'resync', 'priorities', 'drills', 'schema'],
+    kills: ['migrate', 'users', 'credentials', 'resync', 'priorities', 'rows', 'drills', 'schema'],
   },
   {
     ...REPLICATED,

@@ -2,6 +2,7 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import type { RepositoryLocation, ServerBackup, ShownCopy } from '../ports/backups.js';
 import type { DefaultScope } from './backup-choice.js';
 import type { KeyState } from './backup-keys.js';
+import type { RowEvent } from './row-comparison.js';
 
 /** Runs are due at `offsetMs` after each multiple of `everyMs` since 1970, in UTC. */
 export interface BackupSchedule {
@@ -140,6 +141,7 @@ export type BackupEvent =
   /** Also for each move to another time. */
   | { type: 'BackupInspected'; data: { inspection: BackupInspection } }
   | { type: 'BackupInspectionEnded'; data: object }
+  | RowEvent
   | { type: 'BackupProblemFound'; data: { problem: string } }
   | { type: 'BackupProblemSolved'; data: object }
   | { type: 'RecoveryFileRevealed'; data: object }

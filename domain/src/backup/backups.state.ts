@@ -4,6 +4,7 @@ import type { RepositoryKind } from './backup-choice.js';
 import { backupSecretPrefix, readBackupKeys, withNextKey, type KeyState } from './backup-keys.js';
 import type { Backup, BackupClaim, BackupEvent, BackupInspection, BackupPlace, LoginTraits, Proof, Repository, RetentionPolicy } from './backups.events.js';
 import { confinesNodes } from './confinement.js';
+import { evolveRows, isRowEvent, type TableComparison } from './row-comparison.js';
 import { VersionConflict, type EventStore, type StateFold } from '../ports/event-store.js';
 import type { Secrets } from '../ports/secrets.js';
 
@@ -42,6 +43,7 @@ export interface ClusterBackups extends KeyState {
   /** Whether a recovery file was shown that names every repository. */
   readonly isRevealed?: boolean;
   readonly inspection?: BackupInspection | undefined;
+  readonly rows?: TableComparison | undefined;
   readonly keyRotatedAt?: string;
   readonly isImported?: true;
   /** They were imported with a recovery file from before a rotation, so later backups are missing. */
@@ -154,7 +156,7 @@ export const evolveBackups = (state: ClusterBackups, event: BackupEvent, at: str
     case 'BackupKeysDestroyed':
       return { ...NO_BACKUPS, isDestroyed: true };
     default:
-      return evolveKeeping(state, event, at);
+      return isRowEvent(event) ? { ...state, rows: evolveRows(state.rows, event, at) } : evolveKeeping(state, event, at);
   }
 };
 
@@ -244,7 +246,7 @@ const withProof = ({ wasProven, ...backup }: Backup, proof: Proof): Backup => {
   return { ...backup, proof: backup.proof?.isSuspect ? { ...proof, isSuspect: true } : proof };
 };
 
-export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 7, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
+export const BACKUPS_FOLD: StateFold<ClusterBackups> = { name: 'backups', shape: 8, initial: NO_BACKUPS, evolve: (state, fact) => evolveBackups(state, fact as unknown as BackupEvent, fact.at) };
 
 export const readBackups = async (store: Pick<EventStore, 'readState'>, clusterId: string): Promise<ClusterBackups> => (await store.readState(backupsStream(clusterId), BACKUPS_FOLD))?.state ?? NO_BACKUPS;
 

@@ -246,6 +246,7 @@ export const requiredOf = (fields: object): object => ({
   ...('host' in fields && { host: SOURCE.host, user: SOURCE.user }),
   ...('allow' in fields && { allow: ['203.0.113.0/24'] }),
   ...('backup' in fields && { backup: 'b-1' }),
+  ...('until' in fields && { tables: ['orders'], before: { backup: 'b-1', at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 } }),
   ...('forwardMs' in fields && { at: '2027-01-01T04:00:00.000Z', forMs: 3_600_000 }),
   ...('at' in fields && !('forwardMs' in fields) && { backupAt: '2027-01-01T03:00:00.000Z' }),
 });

@@ -39,6 +39,12 @@ describe('an accepted operation', () => {
     const busy = [...servingCluster(), acceptedOperation('op-1', 'promote-node')];
     expect(given(...busy).when(ask(ADD)).thenRefused('conflict', 'cluster-busy').extra).toEqual({ operationId: 'op-1' });
   });
+  it('does not run beside one that works on the same tables', () => {
+    const isAccepted = (running: string, kind: string): boolean =>
+      ask({ kind, input: {} })(foldCluster([...servingCluster(), acceptedOperation('op-1', running)])).accepted;
+    expect([isAccepted('restore-rows', 'upgrade-cluster'), isAccepted('restore-in-place', 'undo-row-restore')]).toEqual([false, false]);
+    expect([isAccepted('restore-rows', 'fail-over-cluster'), isAccepted('add-node', 'restore-rows')]).toEqual([true, true]);
+  });
   it('carries whether machines have rules about who may connect, and no list', () => {
     const planned = (...more: ClusterEvent[]) => clusterToPlan(foldCluster([...servingCluster(), ...more]), ADD, CONTEXT);
     expect(planned()).not.toHaveProperty('restricted');

@@ -7,7 +7,7 @@ import { DEFAULT_PROJECT, projectOfCluster } from '../people/people.js';
 import type { ClusterEvent, ClusterLifeEvent, OperationAcceptedData } from './cluster.events.js';
 import type { ClusterShape } from './cluster.shape.js';
 import {
-  ABSENT_CLUSTER, DELETION, endsCluster, evolveCluster, FAILOVER, isBackupWork, RELEASE, REPAIR, type Cluster, type ExistingCluster,
+  ABSENT_CLUSTER, DELETION, endsCluster, evolveCluster, FAILOVER, isBackupWork, RELEASE, REPAIR, ROW_OPERATIONS, type Cluster, type ExistingCluster,
 } from './cluster.state.js';
 import type { DeployClusterInput, Offer } from './deployment.rules.js';
 import { endpointOnNodesFor } from './endpoint.rules.js';
@@ -102,9 +102,16 @@ export const PASSWORD_ROTATION = 'rotate-passwords';
 /** A deletion or a release needs both locks. So does a rotation of the passwords, with which a backup's programs log in for hours. */
 export const needsBothLocks = (kind: string | undefined): boolean => endsCluster(kind) || kind === PASSWORD_ROTATION;
 
+/** These replace, copy or alter the tables into which rows are given back. */
+const OF_TABLES = ['upgrade-cluster', 'restore-in-place', 'revert-restore', 'change-schema'];
+
+const exclude = (ofBackups = '', ofCluster = ''): boolean => ROW_OPERATIONS.includes(ofBackups) && OF_TABLES.includes(ofCluster);
+
 const holderAgainst = ({ busyWith, backupWork, heldBy }: ExistingCluster, kind: string): ExistingCluster['busyWith'] => {
   if (heldBy !== undefined && kind !== FAILOVER && kind !== REPAIR) return { operationId: heldBy.operationId, kind: 'a switch of sites' };
   if (needsBothLocks(kind) || needsBothLocks(busyWith?.kind)) return busyWith ?? backupWork;
+  if (exclude(kind, busyWith?.kind)) return busyWith;
+  if (exclude(backupWork?.kind, kind)) return backupWork;
   return isBackupWork(kind) ? backupWork : busyWith;
 };
 

@@ -17,6 +17,7 @@ import type { EngineMonitor } from '../node/samples.js';
 import type { PeerPasswords } from './peer-passwords.js';
 import type { PeersDriver } from './peers.js';
 import type { LagGauge } from './replica-lag.js';
+import type { RowRestorer } from './row-restorer.js';
 import type { SlotKeeper } from './slot-keeper.js';
 import type { SqlAdministration } from './sql-administration.js';
 import type { StandbyDriver } from './standby.js';
@@ -63,6 +64,7 @@ export interface DriverParts {
   readonly jobs?: JobKeeper;
   readonly tuning?: EngineTuning;
   readonly sql?: SqlAdministration;
+  readonly rows?: RowRestorer;
   /** If absent, a terminal is a plain shell. */
   readonly terminal?: TerminalStartup;
 }

@@ -205,7 +205,7 @@ const databases = (administrator: string): Procedure => ({
 });
 
 /** Escapes `_` and `%`, which are wildcards in a grant. */
-const grantPattern = (database: string): string => escapeId(database, true).replaceAll(/[_%]/g, '\\$&');
+export const grantPattern = (database: string): string => escapeId(database, true).replaceAll(/[_%]/g, '\\$&');
 
 /** Rights in databases, which the administrator has in all but the server's own. */
 export const DATABASE_RIGHTS =

@@ -18,6 +18,7 @@ import { MYSQL } from './mysql.dialect.js';
 import { mysqlStandby } from './standby/index.js';
 import { mysqlMonitor } from './monitor.js';
 import { mysqlSchema } from './schema/index.js';
+import { mysqlRows } from './rows/index.js';
 import { mysqlPlanner } from './statement-planner.js';
 import { mysqlTerminal } from './terminal.js';
 import { mysqlTuning } from './tuning.js';
@@ -46,6 +47,7 @@ const driversOf = (dialect: Dialect, group: GaleraEngine | GroupReplicationEngin
     standby: mysqlStandby(dialect),
     writeProber: mysqlWriteProber(dialect),
     schema: mysqlSchema(dialect),
+    rows: mysqlRows(dialect),
   };
   // Members of a Galera group run no events.
   const groupJobs = dialect.software === 'mysql' && { jobs: GROUP_JOBS };

@@ -25,6 +25,7 @@ const driversOf = (flavour: PostgresqlFlavour): EngineDrivers => {
       ...parts,
       inPlace: server.inPlace,
       standby: server.standby,
+      rows: server.rows,
       monitor: POSTGRESQL_MONITOR,
       disk: POSTGRESQL_DISK,
       handOver: POSTGRESQL_HAND_OVER,

@@ -1,7 +1,7 @@
 import type {
   ChangeCapture, Configured, CopyProgress, EngineBackups, EngineCredentials, EngineExtensions,
   EngineNode, EngineTuning, InPlaceUpgrader, Inspection,
-  LogPosition, Migrator, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine,
+  LogPosition, Migrator, NodeProbe, NodeSettings, OwnHealth, Rejoined, ReplicatedEngine, RowRestorer,
   RowComparison, ServerAddress, ServerIdentity, StandbyDriver,
 } from '@holdfast/domain';
 import { copyForInspection, endInspection } from '../kit/kept-data.js';
@@ -26,6 +26,7 @@ import { postgresqlMigrator } from './migration/index.js';
 import { admitPool, dismissPool, PASSWORDS } from './passwords.js';
 import { followUpstream, startAsPrimary, waitUntilCaughtUp } from './start.js';
 import { condemnData, findDivergence, rejoinAsReplica, requireRoomForCopy } from './rejoin.js';
+import { postgresqlRows } from './rows/index.js';
 import { Server } from './server.js';
 import { postgresqlStandby } from './standby.js';
 import { connectAhead, hasMore, prepareSwitchover, promote, stopCleanly, waitForPosition } from './switchover.js';
@@ -56,6 +57,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
   readonly upgrader: ReturnType<typeof postgresqlUpgrader>;
   readonly changeCapture: ChangeCapture;
   readonly tuning: EngineTuning;
+  readonly rows: RowRestorer;
   readonly inPlace: InPlaceUpgrader;
   readonly standby: StandbyDriver;
   readonly slots = POSTGRESQL_SLOTS;
@@ -80,6 +82,7 @@ export class PostgresqlEngine implements ReplicatedEngine {
 
   constructor(options: PostgresqlOptions = {}) {
     this.server = new Server(FLAVOURS[options.flavour ?? 'postgresql'], options.copyStallTimeoutMs ?? COPY_STALL_TIMEOUT_MS);
+    this.rows = postgresqlRows(this.server);
     this.editions = this.server.flavour.hasEditions && new Editions(this.server);
     const backups = postgresqlBackups(this.server);
     this.backups = this.editions?.around(backups) ?? backups;

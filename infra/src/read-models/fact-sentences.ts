@@ -5,6 +5,7 @@ import type {
   CloudAccountEvent, DefaultRepositoryEvent, DnsEvent, DnsNameReserved, ProposalEvent, SessionEvent, SqlAccessEvent, TerminalEvent, TokenEvent,
 } from '@holdfast/domain';
 import { OF_HOLDINGS } from './holdings-sentences.js';
+import { ROW_SENTENCES } from './row-sentences.js';
 import { OF_SCHEDULES } from './schedule-sentences.js';
 
 type Known =
@@ -234,6 +235,7 @@ const OF_BACKUPS: Sentences = {
   BackupObjectsRecovered: (data, { cluster }) => `${count(data.count, 'object')} of the backups of ${cluster} had to be recovered from earlier versions`,
   BackupInspected: ({ inspection }, { cluster }) => `A read-only server was started on backup ${inspection.backupId} of ${cluster}`,
   BackupInspectionEnded: (_, { cluster }) => `The read-only server on a backup of ${cluster} was stopped`,
+  ...ROW_SENTENCES,
   BackupProblemFound: ({ problem }, { cluster }) => `The backups of ${cluster} have a problem: ${problem}`,
   BackupProblemSolved: (_, { cluster }) => `The backup problem of ${cluster} is resolved`,
   RecoveryFileRevealed: (_, { cluster }) => `The recovery file of ${cluster}, with the key of its backups, was shown`,

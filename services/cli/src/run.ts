@@ -106,6 +106,7 @@ const GROUPS: readonly { readonly words: readonly string[]; readonly load: () =>
   { words: ['nodes'], load: async () => (await import('./clusters/index.js')).addNodeCommands },
   { words: ['migrations'], load: async () => (await import('./migrations/index.js')).addMigrationCommands },
   { words: ['drills'], load: async () => (await import('./drills/index.js')).addDrillCommands },
+  { words: ['rows'], load: async () => (await import('./rows/index.js')).addRowCommands },
   { words: ['standbys'], load: async () => (await import('./standbys/index.js')).addStandbyCommands },
   { words: ['backups'], load: async () => (await import('./backups/index.js')).addBackupCommands },
   { words: ['alerts'], load: async () => (await import('./alerts/index.js')).addAlertCommands },

@@ -126,6 +126,9 @@ describe('every activity', () => {
     others.push(...Object.keys(PEERS_TIMEOUTS));
     // The journeys kill these.
     others.push(...Object.keys(REHEARSAL_TIMEOUTS), ...Object.keys(DRILL_TIMEOUTS), ...Object.keys(SCHEMA_TIMEOUTS));
+    // The journeys kill these, and the simulation repeats and interrupts them.
+    others.push('beginRowComparison', 'compareTables', 'narrowRowComparison', 'publishRowComparison', 'describeRowComparison');
+    others.push('restoreRows', 'undoRowRestore', 'discardRowComparison');
     // The simulation repeats and interrupts these.
     others.push('reachMachines', 'rotateSshKeys', 'prepareLeaseKeys', 'switchLeaseKeys');
     others.push(...Object.keys(RELEASE_TIMEOUTS), 'prepareAuthority', 'discardAuthority', 'stageAuthority', 'certifyAll');

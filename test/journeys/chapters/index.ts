@@ -11,6 +11,7 @@ import { MIGRATION } from './migration.js';
 import { NODES } from './nodes.js';
 import { PASSWORDS } from './passwords.js';
 import { SCHEMA } from './schema.js';
+import { ROWS } from './rows.js';
 import { SECRETS } from './secrets.js';
 import { SETTINGS } from './settings.js';
 import { STANDBY } from './standby.js';
@@ -20,7 +21,7 @@ import { UPKEEP } from './upkeep.js';
 /** In the order of a cluster's life. */
 export const CHAPTERS: readonly Chapter[] = [
   ...[BEGINNING, MIGRATION, SETTINGS, PASSWORDS, SECRETS, NODES, DRILLS, FINDINGS],
-  ...[LOSSES, LOAD, UPKEEP, BACKUPS, SCHEMA, UPGRADES, STANDBY, END],
+  ...[LOSSES, LOAD, UPKEEP, BACKUPS, SCHEMA, ROWS, UPGRADES, STANDBY, END],
 ].flat();
 
 /** The journey's chapters, or only those that are wanted. Throws if it lacks one of these. */

@@ -12,6 +12,7 @@ import { peersModel } from './peers/model.js';
 import { peerPasswords } from './peers/password-rounds.js';
 import { Readings, ReadingsOfMigrations } from './readings.js';
 import { schemaChanger } from './schema.js';
+import { rowRestorer } from './rows.js';
 import { shardsModel } from './shards/model.js';
 import { sqlAdministration } from './sql.js';
 import { Links } from './transfer/links.js';
@@ -33,6 +34,7 @@ export const createEngineModels = (world: World) => {
       peerPasswords: peerPasswords(world),
       planner: statementPlanner(world),
       schema,
+      rows: rowRestorer(world),
       sql: sqlAdministration(world),
       upgrader: liveUpgrader(world, links),
     }),

@@ -6,6 +6,7 @@ export class Host {
   readonly id: string;
   readonly createdAt = new Date().toISOString();
   hasPower = true;
+  boots = 0;
   /** It runs, but neither Holdfast nor another machine reaches it. */
   isCutOff = false;
   /** Its cluster's site has no link to other sites. If it is also cut off, the machines and clients at that site still reach it. */
@@ -66,6 +67,7 @@ export class Host {
   }
 
   boot(): void {
+    this.boots += 1;
     this.hasPower = true;
     if (this.lease !== undefined) this.lease.until = 0;
     if (this.grantor !== undefined) this.grantor.grantedAt = Date.now();

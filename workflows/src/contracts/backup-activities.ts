@@ -1,6 +1,7 @@
 import type { Backup, CaptureObjects, ClusterPool, InspectionOrder, Proof, RepositoryKind } from '@holdfast/domain';
 import type { RestoreSource, RetentionPolicy, TakenBackup, Told } from '@holdfast/domain';
 import type { StepContext } from './activity-context.js';
+import type { RowActivities } from './row-activities.js';
 
 export interface BackupOrder {
   /** The safest repository when absent. */
@@ -47,7 +48,7 @@ export interface BackupKeyActivities {
   handOutBackupKey(context: StepContext): Promise<{ notice: string }>;
 }
 
-export interface BackupActivities extends BackupInspectionActivities, BackupKeyActivities, InheritanceActivities {
+export interface BackupActivities extends BackupInspectionActivities, BackupKeyActivities, InheritanceActivities, RowActivities {
   /** Throws unless the safest repository can be written to. */
   checkRepository(context: StepContext): Promise<void>;
   /** Disconnects the clients of all shards and refuses their logins, or admits them again. */

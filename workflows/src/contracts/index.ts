@@ -21,6 +21,7 @@ export type * from './upgrade-activities.js';
 export type * from './update-activities.js';
 export type * from './replication-mode-activities.js';
 export type * from './resize-activities.js';
+export type * from './row-activities.js';
 export type * from './rehearsal-activities.js';
 export type * from './standby-activities.js';
 export type * from './drill-activities.js';

@@ -155,6 +155,8 @@ export const BACKUP_TIMEOUTS: TimeoutsOf<BackupActivities> = {
   ...{ admitShardClients: '1m', adoptAccounts: '1h', inheritPool: '20m', stopDirectWrites: '30s', resumeDirectWrites: '30s' },
   ...{ prepareBackupKey: '30m', discardBackupKey: '30m', switchBackupKey: '30m', handOutBackupKey: '30m' },
   ...{ inheritRetention: '1m' },
+  ...{ beginRowComparison: '10m', compareTables: '7d', narrowRowComparison: '7d', publishRowComparison: '7d', describeRowComparison: '1m' },
+  ...{ restoreRows: '7d', undoRowRestore: '7d', discardRowComparison: '10m' },
   ...{ copyLastBackup: '7d', captureSource: '7d', inspectBackup: '7d', describeBackupInspection: '1m', endBackupInspection: '1h' },
   ...{ takeBackup: '7d', verifyBackup: '7d', restoreNode: '7d', cleanUpBackup: '6h', deleteBackup: '6h', purgeBackups: '6h' },
   ...{ shutOutClients: '5m', adoptSettings: '5m', endArchiving: '5m', stopReplaced: '6h', expectUnrouted: '1m', hasNode: '30s', areNodesUp: '2m' },

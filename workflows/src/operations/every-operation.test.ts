@@ -43,7 +43,7 @@ describe('every operation', () => {
   it.each(OPERATIONS.map((operation) => [operation.name, operation] as const))('%s is declared whole', (_, operation) => {
     expect(operation.summary).toMatch(/^[A-Z].*\.$/);
     expect(operation.route).toMatch(/^(?:POST|PUT|DELETE) \/v1\/clusters/);
-    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations|databases|users|schema|standbys|drills)(?: [a-z-]+){1,2} <[a-z]+>$/);
+    expect(operation.command).toMatch(/^(?:clusters|nodes|access|credentials|backups|migrations|databases|users|schema|rows|standbys|drills)(?: [a-z-]+){1,2} <[a-z]+>$/);
     expect(operation.examples.length).toBeGreaterThan(0);
     expect(operationNamed(operation.name)).toBe(operation);
   });
@@ -59,12 +59,12 @@ describe('every plan', () => {
     const kinds = (shape: Partial<DeployClusterInput>) => [...new Set(plansFor(shape).map(({ kind }) => kind))].sort();
     expect(kinds({ nodes: 3 })).toEqual(OPERATIONS.map(({ name }) => name).sort());
     expect(kinds({ mode: 'multi-primary', nodes: 4 })).toEqual(OPERATIONS.map(({ name }) => name)
-      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site|-schema/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site|-schema|-rows?\b/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
         'inspect-node', 'fail-over-cluster', 'promote-node', 'drill-switchover', 'drill-failover',
         'roll-back-upgrade', 'finish-upgrade',
         'set-priority', 'set-replication', 'renew-certificates'].includes(name)).sort());
     expect(kinds({ mode: 'sharded', shards: 4, replicasPerShard: 2, nodes: 12 })).toEqual(OPERATIONS.map(({ name }) => name)
-      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
+      .filter((name) => !makesCluster(name) && !/-migration$|-cdc|-acme|-extensions|-standby|-site|-rows?\b/.test(name) && !['disable-pool', 'enable-pool', 'end-inspection',
         'set-priority', 'inspect-node', 'renew-certificates', 'replace-endpoint', 'move-endpoint', 'drill-switchover', 'drill-failover',
         'restore-in-place', 'revert-restore', 'accept-restore', 'upgrade-cluster', 'roll-back-upgrade', 'finish-upgrade'].includes(name)).sort());
   });

@@ -65,6 +65,10 @@ import { configureStandby } from './standbys/configure-standby.js';
 import { createStandby } from './standbys/create-standby.js';
 import { detachStandby } from './standbys/detach-standby.js';
 import { switchSite } from './standbys/switch-site.js';
+import { compareRows } from './rows/compare-rows.js';
+import { discardRows } from './rows/discard-rows.js';
+import { restoreRows } from './rows/restore-rows.js';
+import { undoRowRestore } from './rows/undo-row-restore.js';
 import { setPriority } from './nodes/set-priority.js';
 import { setReplication } from './configuration/set-replication.js';
 import { startCluster } from './clusters/start-cluster.js';
@@ -100,6 +104,7 @@ export { rebootCluster } from './clusters/reboot-cluster.js';
 export { updateCluster } from './clusters/update-cluster.js';
 export { verifyBackup } from './backups/verify-backup.js';
 export { endBackupInspection } from './backups/end-backup-inspection.js';
+export { discardRows } from './rows/discard-rows.js';
 export { compareMigration } from './migration/compare-migration.js';
 export { failOverCluster } from './failover/fail-over-cluster.js';
 export { renewCertificates } from './security/renew-certificates.js';
@@ -126,6 +131,7 @@ export const OPERATIONS: readonly Operation[] = [
   ...[upgradeCluster, rollBackUpgrade, finishUpgrade],
   ...[restoreInPlace, revertRestore, acceptRestore],
   ...[inspectBackup, endBackupInspection, rotateBackupKey],
+  ...[compareRows, restoreRows, undoRowRestore, discardRows],
   ...[drillSwitchover, drillFailover, drillRestore],
   ...[createStandby, configureStandby, switchSite, detachStandby],
   ...[enableCdc, disableCdc, dropCdcSlot],

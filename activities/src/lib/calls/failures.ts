@@ -11,6 +11,7 @@ import {
   MachineUnreachable,
   PortTaken,
   RepositoryFailed,
+  RowsRefused,
   SecretNotFound,
   SoftwareNotAvailable,
   StaleFencingToken,
@@ -90,7 +91,7 @@ const verdictOf = (error: unknown): Verdict => {
   if (error instanceof EventStoreUnavailable) return { code: 'event-store-unavailable', final: false };
   if (error instanceof VersionConflict) return { code: 'cluster-in-motion', final: false };
   if (error instanceof DuplicateFact) return { code: 'duplicate-fact', final: true };
-  if (error instanceof Refused || error instanceof CloudRefused) return { code: error.code, final: true };
+  if (error instanceof Refused || error instanceof CloudRefused || error instanceof RowsRefused) return { code: error.code, final: true };
   if (error instanceof CloudUnavailable) return { code: 'cloud-unavailable', final: false };
   if (error instanceof ConditionNotMet) return { code: error.code, final: error.final, ...(error.node === undefined ? {} : { detail: { node: error.node } }) };
   if (error instanceof RepositoryFailed) return { code: error.code, final: error.code !== 'repository-unreachable' };

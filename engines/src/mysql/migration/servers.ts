@@ -26,10 +26,19 @@ const SEPARATOR = 'holdfast: next result';
 /** Both servers read literals and show values alike, whatever their defaults. No statement waits long in a queue of locks, in which clients would wait behind it. */
 export const SESSION_SETTINGS = "SET sql_mode = '', time_zone = '+00:00', group_concat_max_len = 1048576, lock_wait_timeout = 2, autocommit = 1";
 /** In binary mode a client runs no commands of its own, such as `system`. */
-const CLIENT_OPTIONS = ['--batch', '--binary-mode', '--local-infile=0', '--skip-reconnect', '--unbuffered', '--default-character-set=utf8mb4', '--max-allowed-packet=1G', `--connect-timeout=${CONNECT_SECONDS}`];
+export const CLIENT_OPTIONS = ['--batch', '--binary-mode', '--local-infile=0', '--skip-reconnect', '--unbuffered', '--default-character-set=utf8mb4', '--max-allowed-packet=1G', `--connect-timeout=${CONNECT_SECONDS}`];
 
 /** By machine and folder of programs, which do not move while this process lives. */
 const pluginFolders = new Map<string, string[]>();
+
+/** Programs that were unpacked into a folder do not find their plugins, which some ways of authentication need. */
+export const pluginOptions = async (machine: Machine, program: string, isMariadb: boolean): Promise<string[]> => {
+  const key = `${machine.id} ${posix.dirname(program)}`;
+  const find = ['sh', '-c', 'ls -d "$1"/../usr/lib/*/libmariadb3/plugin "$1"/../usr/lib/mysql/plugin', 'sh', posix.dirname(program)] as const;
+  const folders = pluginFolders.get(key) ?? (await machine.exec({ argv: find, timeoutMs: ASK_TIMEOUT_MS })).stdout.split('\n').filter((folder) => folder !== '');
+  pluginFolders.set(key, folders);
+  return folders.filter((folder) => folder.includes('libmariadb3') === isMariadb).map((folder) => `--plugin-dir=${folder}`);
+};
 
 /** The source could not be asked, or has rejected a statement. */
 export class SourceFailed extends Error {
@@ -102,16 +111,7 @@ export class Servers {
       : { disable: ['--ssl-mode=DISABLED', '--get-server-public-key'], require: ['--ssl-mode=REQUIRED'], 'verify-full': [ca, '--ssl-mode=VERIFY_IDENTITY'] };
     const name = program === 'client' ? this.dialect.clientProgram : `${this.isMariadb ? 'mariadb-' : 'mysql'}${program}`;
     const path = await this.server.program(target, name);
-    return [path, '--no-defaults', ...(await this.pluginOptions(path)), '--protocol=tcp', `--host=${address}`, `--port=${port}`, `--user=${user}`, ...encryption[tls], ...(program === 'client' ? CLIENT_OPTIONS : [])];
-  }
-
-  /** Programs that were unpacked into a folder do not find their plugins, which some ways of authentication need. */
-  private async pluginOptions(program: string): Promise<string[]> {
-    const key = `${this.machine.id} ${posix.dirname(program)}`;
-    const find = ['sh', '-c', 'ls -d "$1"/../usr/lib/*/libmariadb3/plugin "$1"/../usr/lib/mysql/plugin', 'sh', posix.dirname(program)] as const;
-    const folders = pluginFolders.get(key) ?? (await this.machine.exec({ argv: find, timeoutMs: ASK_TIMEOUT_MS })).stdout.split('\n').filter((folder) => folder !== '');
-    pluginFolders.set(key, folders);
-    return folders.filter((folder) => folder.includes('libmariadb3') === this.isMariadb).map((folder) => `--plugin-dir=${folder}`);
+    return [path, '--no-defaults', ...(await pluginOptions(this.machine, path, this.isMariadb)), '--protocol=tcp', `--host=${address}`, `--port=${port}`, `--user=${user}`, ...encryption[tls], ...(program === 'client' ? CLIENT_OPTIONS : [])];
   }
 
   /** A client of the target on its own machine. */

@@ -68,6 +68,7 @@ import { eventsOf, record, requireBackups } from './recording.js';
 import { confinedLoginOf, location, login, refuseBorrowedRole, refuseOwnFolder, replacing, shownOf, text } from './repository-input.js';
 import { RetentionController } from './retention.controller.js';
 import { savedBelongings } from './saved-belongings.js';
+import { RowsController } from './rows.controller.js';
 import { SecondRepositoryController } from './second-repository.controller.js';
 
 const MANIFESTS_LENGTH_MAX = 32 * 2 ** 20;
@@ -366,5 +367,8 @@ export class BackupsController {
   }
 }
 
-@Module({ imports: [ClustersModule], controllers: [BackupsController, DefaultRepositoriesController, RetentionController, SecondRepositoryController] })
+@Module({
+  imports: [ClustersModule],
+  controllers: [BackupsController, DefaultRepositoriesController, RetentionController, RowsController, SecondRepositoryController],
+})
 export class BackupsModule {}

@@ -10,6 +10,7 @@ const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     apply: 'Create and change clusters so that they match a file',
     nodes: "Add, promote, drain and remove a cluster's nodes",
     backups: 'Back up and restore clusters',
+    rows: 'Give back deleted rows and dropped tables',
     drills: 'Prove a switchover, failover or restore, and report',
     databases: 'Create, list and drop databases',
     users: 'Manage database users and their passwords',

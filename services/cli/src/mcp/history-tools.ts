@@ -82,6 +82,18 @@ const getSchemaRehearsal = tool({
   },
 });
 
+const getRowComparison = tool({
+  name: 'get_row_comparison',
+  description:
+    'Shows how many rows of each table are missing, changed, in conflict or restored, after the operation compare-rows. ' +
+    'To give them back, propose restore-rows. The rows themselves are withheld.',
+  input: z.strictObject({ cluster: CLUSTER }),
+  run: async ({ api }, { cluster }) => {
+    const { comparison } = await api.GET('/v1/clusters/{cluster}/rows', { params: { path: { cluster } } });
+    return { comparison: comparison && { ...comparison, tables: comparison.tables.map(({ samples: _, ...table }) => table) } };
+  },
+});
+
 const searchAudit = tool({
   name: 'search_audit',
   description: 'Lists who did what, when and why, newest first. All given filters must match.',
@@ -139,6 +151,7 @@ export const HISTORY_TOOLS: readonly Tool[] = [
   getOperation,
   getFailoverReport,
   getRehearsalReport,
+  getRowComparison,
   getAvailabilityReport,
   getSchemaRehearsal,
   searchAudit,

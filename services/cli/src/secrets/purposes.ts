@@ -22,6 +22,7 @@ const PURPOSES: readonly (readonly [RegExp, string])[] = [
   [/^cluster\/input\//, "What an operation was given access to, such as a migration's source"],
   [/^cluster\/rehears/, 'Nothing: statements and plans of a rehearsal'],
   [/^cluster\/schema-change\//, 'Nothing, unless the rehearsed SQL file holds a password'],
+  [/^cluster\/compared-rows$/, 'Nothing: samples of the rows that a comparison has found'],
   [/^backup\/(key$|rotated-key\/)/, "The cluster's backups: it decrypts them"],
   [/^backup\/manifest$/, "The manifests of the cluster's backups: it signs them"],
   [/^backup\/login\//, "A repository of the cluster's backups"],

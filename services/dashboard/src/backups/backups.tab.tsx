@@ -5,6 +5,7 @@ import { answer, api, saveFile, type Cluster, type Schemas } from '../api/client
 import { useChange } from '../api/live.js';
 import { RunningOperation } from '../operations/operation.js';
 import { useCluster } from '../clusters/cluster.js';
+import { MODES } from '../clusters/modes.js';
 import { offersOf } from '../clusters/wishes.js';
 import type { Input, OperationWish } from '../operations/declarations.js';
 import { Dialog, OperationButton, OperationItem } from '../operations/operation-controls.js';
@@ -14,6 +15,7 @@ import { DataTable, Empty, Facts, Loaded, Problem, Section } from '../parts/page
 import { RestorableRanges, useBackups, type Backups } from './backups.js';
 import { KIND_TITLES, Repositories } from './repositories.js';
 import { Retention } from './retention.js';
+import { GiveRowsBack } from './rows.js';
 import { SecondRepository } from './second-repository.js';
 
 export const BackupsTab = (): ReactNode => {
@@ -27,6 +29,7 @@ export const BackupsTab = (): ReactNode => {
           {!cluster.upgrade && cluster.aside?.servedUntil !== undefined && <ReplacedData cluster={cluster} servedUntil={cluster.aside.servedUntil} />}
           {backups.items.length > 0 && <Restore cluster={cluster} backups={backups} />}
           {backups.inspection && <Inspection cluster={cluster} inspection={backups.inspection} />}
+          {givesRowsBack(cluster, backups) && <GiveRowsBack cluster={cluster} />}
           <BackupList cluster={cluster} backups={backups} />
           <Retention cluster={cluster} backups={backups} />
           <Repositories cluster={cluster} backups={backups} />
@@ -37,6 +40,9 @@ export const BackupsTab = (): ReactNode => {
     </Loaded>
   );
 };
+
+const givesRowsBack = ({ mode, status, standby }: Cluster, { hasPointInTime }: Backups): boolean =>
+  hasPointInTime && MODES[mode].topology === 'primary-replica' && status === 'running' && standby === undefined;
 
 /** The three ways to go back, to a backup that `input` names or to a time that the dialog asks for. */
 const restoresOf = (cluster: Cluster, input: Input, ask: readonly string[]): Record<'asNew' | 'inPlace' | 'inspect', OperationWish> => ({

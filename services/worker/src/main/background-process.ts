@@ -11,12 +11,13 @@ import { pause } from '../shared/repeat.js';
 export type ToBackground = ActivityOrder | { readonly kind: 'watched'; readonly clusterId: string; readonly cluster: ExistingCluster | undefined };
 export type FromBackground = ActivityReport | { readonly kind: 'checks'; readonly parts: readonly PartHealth[] };
 
-/** The activities that list or transfer what a repository holds, and the comparison of a migration's rows. */
+/** The activities that list or transfer what a repository holds, and those that compare or restore rows. */
 const FORWARDED: readonly (keyof AllActivities)[] = [
   ...(['checkRepository', 'takeBackup', 'publishBackup', 'cleanUpBackup', 'verifyBackup'] as const),
   ...(['deleteBackup', 'retainBackups', 'purgeBackups', 'captureSource', 'restoreNode', 'inspectBackup', 'copyLastBackup'] as const),
   ...(['prepareBackupKey', 'discardBackupKey', 'switchBackupKey', 'handOutBackupKey'] as const),
   'compareWithSource',
+  ...(['compareTables', 'narrowRowComparison', 'publishRowComparison', 'restoreRows', 'undoRowRestore'] as const),
 ];
 /** When the cores are busy, the watcher goes first. `nice` sets the priority before Node starts its threads. */
 const NICENESS = '10';

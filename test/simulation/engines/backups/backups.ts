@@ -25,8 +25,8 @@ interface Snapshot {
 export class Backups {
   readonly repositories: Repositories;
   readonly archive: Archive;
-  /** The read-only copies. Their machines remove them when their time is up. */
-  readonly shown = new Map<Host, { readonly data: Data; readonly until: number }>();
+  /** The read-only copies. Their machines remove them when their time is up, and after a boot. */
+  readonly shown = new Map<Host, { readonly data: Data; readonly until: number; readonly boots: number }>();
 
   constructor(private readonly world: World) {
     this.repositories = new Repositories(world);
@@ -59,7 +59,8 @@ export class Backups {
     show: async (job) => {
       await this.world.spend(WORK_MS, job.signal);
       await job.node.machine.removePath('inspection');
-      this.shown.set(this.world.command(job.node.machine), { data: this.load(job).data, until: Date.now() + job.forMs });
+      const host = this.world.command(job.node.machine);
+      this.shown.set(host, { data: this.load(job).data, until: Date.now() + job.forMs, boots: host.boots });
       return { source: 'repository', moments: [], searched: 'The log has only inserts.' };
     },
     end: async ({ machine }) => {

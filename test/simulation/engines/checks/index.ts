@@ -46,7 +46,8 @@ export class EngineChecks {
       if (request.clusterId !== id && world.hosts.has(request.machineId)) yield ['left-behind', `another cluster's backup key on ${request.name}`];
     }
     for (const host of world.hostsOf(id)) {
-      const isShown = (engines.backups.shown.get(host)?.until ?? 0) > Date.now();
+      const copy = engines.backups.shown.get(host);
+      const isShown = copy?.boots === host.boots && copy.until > Date.now();
       if (isShown && inspection?.nodeId !== host.id) yield ['left-behind', `an inspected backup on ${host.request.name}`];
     }
   }

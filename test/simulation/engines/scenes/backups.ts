@@ -12,7 +12,11 @@ const COPY = { name: 'copy' };
 /** Time for the archiver, and for the keeper to list its segment. */
 const ARCHIVING_MS = 36_000;
 
-const ARCHIVED: readonly Preparation[] = [(simulation) => addRepository(simulation, true), (simulation) => simulation.pass(2 * ARCHIVING_MS), backupProven];
+export const ARCHIVED: readonly Preparation[] = [
+  (simulation) => addRepository(simulation, true),
+  (simulation) => simulation.pass(2 * ARCHIVING_MS),
+  backupProven,
+];
 const RESTORED: readonly Preparation[] = [...BACKED_UP, run('restore-in-place', newestBackup)];
 
 const WITH_SECOND: readonly Preparation[] = [...ARCHIVED, addSecondRepository, (simulation) => simulation.pass(2 * ARCHIVING_MS)];

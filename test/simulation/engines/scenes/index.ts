@@ -4,6 +4,7 @@ import { BORROWING_SCENES } from './borrowing.js';
 import { CLUSTERS } from './building.js';
 import { CATALOGUE_SCENES } from './catalogue.js';
 import { PEER_PASSWORD_SCENES } from './peer-passwords.js';
+import { ROW_SCENES } from './rows.js';
 import { TOPOLOGY_SCENES } from './topologies.js';
 import { SCHEMA_SCENES } from './schema.js';
 import { TRANSFER_SCENES } from './transfers.js';
@@ -12,6 +13,7 @@ export { ENGINE_MOVES } from './moves.js';
 export const ENGINE_SCENES: readonly Scene[] = [
   ...TOPOLOGY_SCENES,
   ...BACKUP_SCENES,
+  ...ROW_SCENES,
   ...TRANSFER_SCENES,
   ...SCHEMA_SCENES,
   ...CATALOGUE_SCENES,

@@ -7,6 +7,7 @@ import { SOURCE_LOGIN } from '../transfer/source.js';
 import { afterBackup } from './backups.js';
 import { addRepository, nextVersion } from './building.js';
 import { CAPTURE, CRON, READER, REPORTS } from './catalogue.js';
+import { lostRows } from './rows.js';
 import { PARAMETERS } from './topologies.js';
 
 type Choose = NonNullable<Move['fields']>;
@@ -60,6 +61,8 @@ export const ENGINE_MOVES: readonly Move[] = [
   { operation: 'delete-backup', fields: anyBackup },
   { operation: 'rotate-backup-key' },
   { operation: 'inspect-backup', fields: afterBackup },
+  { operation: 'compare-rows', fields: lostRows },
+  ...['restore-rows', 'undo-row-restore', 'discard-rows'].map((operation) => ({ operation })),
   { operation: 'restore-in-place', fields: anyPoint },
   { operation: 'restore-backup', fields: (simulation) => asCopy(simulation, anyPoint(simulation)) },
   { operation: 'clone-cluster', fields: withRepository(asCopy) },

@@ -1,7 +1,17 @@
-// The backups, verifications and ends of inspections that a keeper begins by itself.
-import { backupToVerify, copyToVerify, currentRepository, eraOf, isBackupDue, keepsSnapshots, lastRunOf, opensLongPeriod } from '@holdfast/domain';
+// The backups, verifications, and ends of inspections and comparisons that a keeper begins by itself.
+import {
+  backupToVerify,
+  copyToVerify,
+  currentRepository,
+  eraOf,
+  expiryOfComparison,
+  isBackupDue,
+  keepsSnapshots,
+  lastRunOf,
+  opensLongPeriod,
+} from '@holdfast/domain';
 import type { ClusterBackups, ExistingCluster, OperationRequest, Repository } from '@holdfast/domain';
-import { backUpCluster, endBackupInspection, verifyBackup } from '@holdfast/workflows/operations';
+import { backUpCluster, discardRows, endBackupInspection, verifyBackup } from '@holdfast/workflows/operations';
 
 export interface DueWork {
   /** The same for each attempt at it. */
@@ -57,8 +67,14 @@ export const dueWorkOf = (cluster: ExistingCluster, state: ClusterBackups, now: 
       : [];
   // Backups that take longer than their interval must not keep the newest from being proven.
   const own = unproven === state.backups.at(-1) ? [...proofs, ...backups] : [...backups, ...proofs];
-  return [...ends, ...own, ...proofOfCopy(state, now)];
+  return [...ends, ...own, ...proofOfCopy(state, now), ...expiredComparison(state, now)];
 };
+
+/** Last of all: while a cluster cannot take it, as during an upgrade, nothing else must wait for it. */
+const expiredComparison = ({ rows }: ClusterBackups, now: Date): DueWork[] =>
+  rows === undefined || Date.parse(expiryOfComparison(rows)) > now.getTime()
+    ? []
+    : [{ key: `rows ${rows.id}`, request: { kind: discardRows.name, input: { comparisonId: rows.id } }, reason: 'The comparison of rows has expired.' }];
 
 const proofOfCopy = (state: ClusterBackups, now: Date): DueWork[] => {
   const backup = copyToVerify(state, now)?.id;

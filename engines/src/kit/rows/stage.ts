@@ -1,0 +1,46 @@
+// The table on the primary that holds the differing rows of a user's table. In all statements it is `s`, and the user's table is `t`.
+import { RowsRefused } from '@holdfast/domain';
+import { type Column, type RowsSql, StatementFailed, type TableShape, type Writer } from './dialect.js';
+import type { TablePlan } from './table-plan.js';
+
+/** In place of a hash: there is no such row. */
+export const ABSENT = `'-'`;
+
+/**
+ * `seen_hash` is of the row as the comparison saw it on the primary, `after_hash` as it was just after the mistake, and `written_hash` as a restore left it.
+ * `former` is the row that a restore overwrote. The row with the id 0 says that a restore has made the table itself.
+ */
+export const stageColumns = (text: string): string =>
+  `id bigint primary key, row_key ${text}, past ${text}, former ${text}, past_hash varchar(32), seen_hash varchar(32), after_hash varchar(32),
+   written_hash varchar(32), problem varchar(16)`;
+
+/** The RowKind of `s`. */
+export const KIND = `case when s.after_hash = s.past_hash then 'later' when s.after_hash <> s.seen_hash then 'conflict'
+  when s.seen_hash = ${ABSENT} then 'missing' when s.after_hash is null then 'conflict' else 'changed' end`;
+
+export const valueIn = (sql: RowsSql, encoded: string, columns: readonly Column[], column: Column): string =>
+  sql.decode(column, sql.field(encoded, columns.findIndex(({ name }) => name === column.name) + 1));
+
+/** A user's table in a statement that looks its rows up. */
+export const byKey = ({ quoted, hint = '' }: TableShape): string => `${quoted} as t ${hint}`;
+
+/** The condition that `t` is the row that `s` is about. */
+export const sameKey = (sql: RowsSql, { key }: Pick<TablePlan, 'key'>): string =>
+  key.map((column) => `t.${sql.quote(column.name)} ${column.equals ?? '='} ${valueIn(sql, 's.row_key', key, column)}`).join(' and ');
+
+/** An expression of `t`, or null if the table lacks the row that `s` is about. */
+export const ofRow = (sql: RowsSql, plan: Pick<TablePlan, 'key' | 'table'>, expression: string): string =>
+  `(select ${expression} from ${byKey(plan.table)} where ${sameKey(sql, plan)})`;
+
+export const countStaged = async (writer: Writer, { stage }: TablePlan, where: string): Promise<number> =>
+  Number((await writer.query(`select count(*) as n from ${stage} as s where ${where}`))[0]?.['n']);
+
+/** A failover can lose the last commits of a comparison, and a restore of the cluster all of them. */
+export const requireStaged = async (writer: Writer, plan: TablePlan): Promise<void> => {
+  const found = await countStaged(writer, plan, `s.id > 0${plan.isNarrowed ? ' and s.after_hash is not null' : ''}`).catch((error: unknown) => {
+    if (error instanceof StatementFailed && error.reason === 'no-table') return undefined;
+    throw error;
+  });
+  if (found === plan.total) return;
+  throw new RowsRefused('comparison-lost', `The primary no longer has all rows that were set aside for ${plan.table.name}. Compare the table again.`);
+};

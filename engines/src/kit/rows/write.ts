@@ -1,0 +1,151 @@
+// Restores staged rows, and takes them back. Each transaction also marks its rows in the stage, so the work can be repeated, on any primary.
+import { type RowsJob, RowsRefused, type StagedTable } from '@holdfast/domain';
+import { type Batch, inBatches, type Pass, TableLocked } from './batches.js';
+import { type RowsDialect, type RowsSql, StatementFailed, type TableShape, type Writer } from './dialect.js';
+import { ABSENT, byKey, countStaged, KIND, ofRow, requireStaged, sameKey, valueIn } from './stage.js';
+import { isSameShape, namesOf, parentsFirst, planOf, type TablePlan } from './table-plan.js';
+
+const RESTORED = 's.written_hash is not null';
+/** A row with one of these may succeed once other rows have been written. */
+const DEPENDS_ON_OTHERS = `s.problem in ('foreign-key', 'duplicate', 'referenced')`;
+
+export const restoreTables = async (dialect: RowsDialect, job: RowsJob, tables: readonly StagedTable[], conflicts: 'keep' | 'overwrite'): Promise<void> => {
+  const plans: TablePlan[] = [];
+  for (const plan of parentsFirst(tables.map(planOf))) plans.push({ ...plan, table: (await checkTable(dialect, job, plan)) ?? plan.table });
+  for (const plan of plans) await dialect.withWriter(job, plan.table, (writer) => prepareTable(dialect, job, writer, plan));
+  const chosen = `s.written_hash is null and ${KIND} in ('missing', 'changed'${conflicts === 'overwrite' ? `, 'conflict'` : ''})`;
+  await inPasses(dialect, job, plans, (plan) => ({ chosen, statements: (batch) => restoring(dialect.sql, plan, batch) }));
+  for (const plan of plans.filter(({ definition }) => definition !== undefined)) {
+    await dialect.withWriter(job, plan.table, async (writer) => {
+      for (const statement of plan.definition?.afterRows ?? []) await define(writer, plan, [statement]);
+    });
+  }
+};
+
+export const undoTables = async (dialect: RowsDialect, job: RowsJob, tables: readonly StagedTable[]): Promise<void> => {
+  const plans: TablePlan[] = [];
+  for (const plan of parentsFirst(tables.map(planOf)).toReversed()) {
+    // With today's foreign keys, which decide what a deletion would take with it.
+    const table = await checkTable(dialect, job, plan);
+    if (table !== undefined) plans.push({ ...plan, table });
+  }
+  await inPasses(dialect, job, plans, (plan) => ({ chosen: RESTORED, statements: (batch) => undoing(dialect.sql, plan, batch) }));
+  for (const { table, stage } of plans.filter(({ definition }) => definition !== undefined)) {
+    await dialect.withWriter(job, table, (writer) => dialect.dropIfEmpty(writer, table));
+    if ((await dialect.describe(job, job.primary, table.name)) !== undefined) continue;
+    await dialect.withWriter(job, table, (writer) => writer.query(`delete from ${stage} where id = 0`));
+  }
+};
+
+/** Returns today's table, unless it is still dropped. Throws RowsRefused unless the comparison still fits it. */
+const checkTable = async (dialect: RowsDialect, job: RowsJob, plan: TablePlan): Promise<TableShape | undefined> => {
+  const table = await dialect.describe(job, job.primary, plan.table.name);
+  const refusal = (what: string): RowsRefused => new RowsRefused('schema-changed', `${plan.table.name} ${what} since it was compared. Compare it again.`);
+  if (table === undefined && plan.definition === undefined) throw refusal('was dropped');
+  if (table !== undefined && (table.obstacle || !isSameShape(table, plan.table))) throw refusal('has changed its definition');
+  await dialect.withWriter(job, plan.table, async (writer) => {
+    await requireStaged(writer, plan);
+    if (table !== undefined && plan.definition !== undefined && (await countStaged(writer, plan, 's.id = 0')) === 0) throw refusal('was created');
+  });
+  return table;
+};
+
+/** Sequences come before the rows, so that no client draws the key of one. */
+const prepareTable = async (dialect: RowsDialect, job: RowsJob, writer: Writer, plan: TablePlan): Promise<void> => {
+  const { definition, stage, table, sequences } = plan;
+  if (definition !== undefined && (await dialect.describe(job, job.primary, table.name)) === undefined) {
+    await writer.transact([
+      `delete from ${stage} where id = 0`,
+      `insert into ${stage} (id) values (0)`,
+      `update ${stage} set written_hash = null where written_hash is not null`,
+    ]);
+    await define(writer, plan, definition.beforeRows, 'must-be-new');
+  }
+  for (const sequence of sequences) await dialect.advance(writer, sequence);
+};
+
+const define = async (writer: Writer, { table }: TablePlan, statements: readonly string[], manner?: 'must-be-new'): Promise<void> => {
+  try {
+    await writer.transact(statements);
+  } catch (error) {
+    if (!(error instanceof StatementFailed) || error.reason === 'passing') throw error;
+    if (error.reason === 'locked') throw new TableLocked(`${table.name} or a table that it refers to`);
+    if (error.reason === 'exists' && manner === undefined) return;
+    throw new RowsRefused('cannot-create-table', `${table.name} could not be made again: ${error.said()}. Put back what it needs, and try again.`);
+  }
+};
+
+/** Goes through all tables, and again through the rows that waited for others, as long as that helps. */
+const inPasses = async (dialect: RowsDialect, job: RowsJob, plans: readonly TablePlan[], passOf: (plan: TablePlan) => Pass): Promise<void> => {
+  for (let before = Infinity; ;) {
+    let waiting = 0;
+    for (const plan of plans) {
+      const pass = passOf(plan);
+      const again = `${pass.chosen} and ${DEPENDS_ON_OTHERS}`;
+      waiting += await dialect.withWriter(job, plan.table, async (writer) => {
+        if (before === Infinity) await writer.query(`update ${plan.stage} set problem = null where problem is not null`);
+        await inBatches(writer, plan, before === Infinity ? pass : { ...pass, chosen: again }, job.signal);
+        return countStaged(writer, plan, again);
+      });
+    }
+    if (waiting === 0 || waiting >= before) return;
+    before = waiting;
+  }
+};
+
+/** Marks the rows that this transaction writes. No other transaction sees it. */
+const TAKEN = `'taken'`;
+
+const lock = (sql: RowsSql, plan: TablePlan, rows: string): string =>
+  `select 1 from ${plan.stage} as s ${sql.lookUp} ${byKey(plan.table)} on ${sameKey(sql, plan)} where ${rows} for update nowait`;
+
+const overwrite = (sql: RowsSql, plan: TablePlan, from: string, rows: string): string[] => {
+  const { table, stage, columns, key } = plan;
+  const changing = columns.filter(({ name, isFixed }) => isFixed !== true && !namesOf(key).includes(name));
+  const assignments = changing.map((column) => [sql.quote(column.name), valueIn(sql, from, columns, column)] as const);
+  return changing.length === 0 ? [] : [sql.update(byKey(table), stage, assignments, `${rows} and s.seen_hash <> ${ABSENT} and ${sameKey(sql, plan)}`)];
+};
+
+const restoring = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): string[] => {
+  const { table, stage, columns } = plan;
+  const taken = `${range} and s.problem = ${TAKEN}`;
+  const values = columns.map((column) => valueIn(sql, 's.past', columns, column));
+  return [
+    lock(sql, plan, rows),
+    `update ${stage} as s set former = ${ofRow(sql, plan, sql.encode(columns))},
+       problem = case when coalesce(${ofRow(sql, plan, sql.hash(columns))}, ${ABSENT}) = s.seen_hash then ${TAKEN} else 'written-since' end where ${rows}`,
+    ...overwrite(sql, plan, 's.past', taken),
+    `insert into ${table.quoted} (${namesOf(columns)
+      .map((name) => sql.quote(name))
+      .join(', ')}) ${sql.overriding}
+       select ${values.join(', ')} from ${stage} as s where ${taken} and s.seen_hash = ${ABSENT}`,
+    // A trigger may have changed the row.
+    `update ${stage} as s set written_hash = ${ofRow(sql, plan, sql.hash(table.columns))} where ${taken}`,
+    // Fails the transaction if a trigger has kept a row out or given it another key: no undo could find what was written in its place.
+    `update ${stage} as s set id = null where ${taken} and s.written_hash is null`,
+    `update ${stage} as s set problem = null where ${taken}`,
+  ];
+};
+
+const undoing = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): string[] => {
+  const { table, stage, key } = plan;
+  const taken = `${range} and s.problem = ${TAKEN}`;
+  const isOther = `not (${key.map(({ name }) => `r.${sql.quote(name)} = t.${sql.quote(name)}`).join(' and ')})`;
+  const referring = table.references
+    .filter(({ cascades }) => cascades)
+    .map(({ quoted, columns }) => {
+      const conditions = columns.map(([own, referred]) => `r.${sql.quote(own)} = t.${sql.quote(referred)}`);
+      return `exists (select 1 from ${quoted} as r where ${[...conditions, ...(quoted === table.quoted ? [isOther] : [])].join(' and ')})`;
+    });
+  const referenced = referring.length === 0 ? '' : `when s.seen_hash = ${ABSENT} and ${ofRow(sql, plan, referring.join(' or '))} then 'referenced'`;
+  return [
+    lock(sql, plan, rows),
+    `update ${stage} as s set problem = case when coalesce(${ofRow(sql, plan, sql.hash(table.columns))}, ${ABSENT}) <> s.written_hash then 'written-since'
+       ${referenced} else ${TAKEN} end where ${rows}`,
+    sql.delete(byKey(table), stage, `${taken} and s.seen_hash = ${ABSENT} and ${sameKey(sql, plan)}`),
+    ...overwrite(sql, plan, 's.former', taken),
+    // A trigger may have kept the row.
+    `update ${stage} as s set problem = 'refused' where ${taken} and s.seen_hash = ${ABSENT} and ${ofRow(sql, plan, '1')} = 1`,
+    `update ${stage} as s set written_hash = null, former = null, problem = null where ${taken}`,
+  ];
+};

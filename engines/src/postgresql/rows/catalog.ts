@@ -1,0 +1,97 @@
+// What the catalogue says about a table. The superuser asks, so nothing here reads a user's rows.
+import { type EngineNode, type RowsJob, RowsRefused } from '@holdfast/domain';
+import type { TableShape } from '../../kit/rows/dialect.js';
+import { errorCode, SQLSTATE, withSession } from '../sql.js';
+
+const nameOf = (oid: string): string => `(select nspname || '.' || relname from pg_class x join pg_namespace y on y.oid = relnamespace where x.oid = ${oid})`;
+const columnOf = (table: string, number: string): string => `(select attname from pg_attribute where attrelid = ${table} and attnum = ${number})`;
+
+/** The primary key, or else the oldest unique index on plain columns without nulls. Each column comes with the index's own equality. */
+const KEY = `
+  select k.attnum, k.place, (
+      select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+      from pg_opclass join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype and amopstrategy = 3
+        join pg_operator on pg_operator.oid = amopopr where pg_opclass.oid = k.class) as equals
+  from (
+    select * from pg_index i where indrelid = (select oid from chosen) and indisunique and indisvalid and indpred is null and indexprs is null and not indisexclusion
+      and not exists (select from pg_attribute where attrelid = indrelid and attnum = any (indkey[0:indnkeyatts - 1]) and (not attnotnull or attgenerated <> ''))
+    order by indisprimary desc, indexrelid limit 1
+  ) i, unnest(indkey[0:indnkeyatts - 1], indclass[0:]) with ordinality as k (attnum, class, place)`;
+
+const OBSTACLE = `case
+  when relkind not in ('r', 'p') then 'it is not a table.'
+  when relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid) then 'other tables inherit from it, as the chunks of a hypertable do.'
+  when relpersistence <> 'p' then 'it is unlogged, so no copy has its rows.'
+  when relkind = 'r' and relam <> (select oid from pg_am where amname = 'heap') then 'it is not stored as a heap.'
+  when relforcerowsecurity then 'row security is forced on its owner, or was then.'
+  when exists (select from pg_rewrite where ev_class = c.oid) then 'it has rules, which would rewrite the statements.'
+  when exists (select from pg_roles where (rolsuper or rolreplication) and pg_has_role(relowner, oid, 'member')) then 'a superuser owns it.'
+  end`;
+
+/** Sequences that count upwards, and that its columns own or have in their defaults. */
+const SEQUENCES = `
+  select seqrelid::regclass::text as quoted, coalesce(pg_sequence_last_value(seqrelid), seqstart - 1)::text as "lastValue" from pg_sequence
+  where seqincrement > 0 and not seqcycle and seqrelid in (
+    select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = 'pg_class'::regclass and refobjid = c.oid
+    union select refobjid from pg_depend join pg_attrdef on classid = 'pg_attrdef'::regclass and objid = pg_attrdef.oid where adrelid = c.oid)`;
+
+const PARTITIONS = 'select relid::oid from pg_partition_tree(c.oid)';
+
+const REFERENCES = `
+  select ${nameOf('conrelid')} as table, conrelid::regclass::text as quoted, confdeltype in ('c', 'n', 'd') as cascades,
+    (select json_agg(array[${columnOf('conrelid', 'own')}, ${columnOf('confrelid', 'other')}]) from unnest(conkey, confkey) as k (own, other)) as columns
+  from pg_constraint where contype = 'f'
+    and (confrelid = c.oid and (conparentid = 0 or c.relispartition) or conparentid = 0 and confrelid in (${PARTITIONS}))`;
+
+const COLUMNS = `
+  select attname as name, format_type(atttypid, atttypmod) as type, attnotnull and not atthasdef and attidentity = '' as "isRequired",
+    attidentity = 'a' as "isFixed", coalesce((select equals from key where key.attnum = a.attnum), '=') as equals,
+    case when attcollation = 0 then '' else 'collate ' || attcollation::regcollation end as collation
+  from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '' order by attnum`;
+
+const all = (query: string): string => `(select coalesce(json_agg(found), '[]') from (${query}) as found)`;
+
+/** A table without statistics counts as having a row in every 100 bytes. */
+const SHAPE = `
+  with chosen as (
+    select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace
+    where $1::text in (nspname || '.' || relname, case when nspname = 'public' then relname::text end) order by nspname = 'public' limit 1
+  ), key as (${KEY})
+  select ${nameOf('c.oid')} as name, c.oid::regclass::text as quoted, pg_get_userbyid(relowner)::text as owner, ${OBSTACLE} as obstacle, size.*,
+    ${all(COLUMNS)} as columns, ${all(REFERENCES)} as references, ${all(SEQUENCES)} as sequences,
+    array(select ${columnOf('c.oid', 'key.attnum')}::text from key order by place) as key,
+    array(select distinct tgname::text from pg_trigger
+      where (tgrelid = c.oid or tgrelid in (${PARTITIONS})) and not tgisinternal and tgenabled in ('O', 'A') order by 1) as triggers,
+    array(select ${nameOf('confrelid')} from pg_constraint where contype = 'f' and conrelid = c.oid and conparentid = 0) as parents
+  from pg_class c, lateral (
+    select sum(pg_table_size(p.oid))::float8 as bytes, sum(case when p.reltuples > 0 then p.reltuples else pg_relation_size(p.oid) / 100 end)::float8 as rows
+    from pg_class p where p.oid = c.oid and p.relkind <> 'p' or p.oid in (select relid from pg_partition_tree(c.oid) where isleaf)
+  ) size where c.oid = (select oid from chosen)`;
+
+export const describeTable = async ({ credentials, database }: RowsJob, server: EngineNode, table: string): Promise<TableShape | undefined> => {
+  try {
+    return await withSession(server, { ...credentials.superuser, database }, async (session) => {
+      await session.query('set jit = off');
+      return (await session.query(SHAPE, [table]))[0] as TableShape | undefined;
+    });
+  } catch (error) {
+    if (errorCode(error) !== SQLSTATE.undefinedDatabase) throw error;
+    return undefined;
+  }
+};
+
+/** Returns the views that depend on a table, which were dropped with it. Throws RowsRefused if it cannot be made alone. */
+export const surroundingsOf = ({ credentials, database }: RowsJob, server: EngineNode, { name, quoted }: TableShape): Promise<string[]> =>
+  withSession(server, { ...credentials.superuser, database }, async (session) => {
+    const isOfTree = `oid = $1::regclass and (relkind = 'p' or exists (select from pg_inherits where inhrelid = oid))`;
+    if ((await session.query(`select from pg_class where ${isOfTree}`, [quoted])).length > 0) {
+      const remedy = 'Create it empty, and compare it again.';
+      throw new RowsRefused('table-not-supported', `${name} was partitioned, a partition or inherited columns, so Holdfast cannot make it again. ${remedy}`);
+    }
+    const views = await session.query<{ name: string }>(
+      `select distinct ${nameOf('ev_class')} as name from pg_depend join pg_rewrite on classid = 'pg_rewrite'::regclass and objid = pg_rewrite.oid
+       where refclassid = 'pg_class'::regclass and refobjid = $1::regclass`,
+      [quoted],
+    );
+    return views.map((view) => view.name);
+  });
