@@ -259,6 +259,14 @@ describe('an agent reads the reports of', () => {
     expect(JSON.stringify(shown)).not.toContain('31415926');
   });
 
+  it('a rehearsed file, without its literals', async () => {
+    const file = { sql: `create table notes (id int); alter table notes add note text default 'a private literal'` };
+    await stack.succeeded(await stack.api.accepted('POST', `/clusters/${cluster}/schema/rehearsal`, file), PATIENCE_MS);
+    const report = await agent.call('get_schema_rehearsal', { cluster });
+    expect(report).toMatchObject({ state: 'rehearsed', statements: [{}, { locks: [{ blocks: 'reads-and-writes' }] }] });
+    expect(JSON.stringify(report)).not.toContain('private literal');
+  });
+
   it('a failover and its alert', async () => {
     const { machinesDirectory: rootDirectory, tools: toolsDirectory } = stack.configuration;
     const old = servingPrimaryOf(await readCluster(stack, cluster));

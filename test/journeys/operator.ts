@@ -18,9 +18,12 @@ export interface Subject {
   readonly node?: string;
 }
 
-/** A plan may promise to undo a step that is late. A migration's handover that has ended the replication cannot prove again that all writes have arrived. */
+/**
+ * A plan may promise to undo a step that is late. Half of a rehearsed file cannot be measured again.
+ * A migration's handover that has ended the replication cannot prove again that all writes have arrived.
+ */
 const mayBeUndoneByKill = ({ kind, problem }: Json): boolean =>
-  problem?.code === 'deadline-exceeded' || (problem?.code === 'hand-over-failed' && String(kind).endsWith('-migration'));
+  ['deadline-exceeded', 'rehearsal-interrupted'].includes(problem?.code) || (problem?.code === 'hand-over-failed' && String(kind).endsWith('-migration'));
 
 export class OperationFailed extends Error {
   constructor(readonly operation: Json) {

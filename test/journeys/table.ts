@@ -35,7 +35,7 @@ export const JOURNEYS: readonly Journey[] = [
     versions: ['17', '18'],
     repository: 's3',
     extensions: ['vector', 'auto_explain'],
-    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'passwords', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place', 'standby'],
+    kills: [...RESTARTS, 'switchover', 'extensions', 'pool', 'passwords', 'capture', 'failover', 'stop', 'inspect', 'upgrade-in-place', 'standby', 'schema'],
   },
   {
     ...REPLICATED,
@@ -43,7 +43,7 @@ export const JOURNEYS: readonly Journey[] = [
     engine: 'mysql',
     versions: ['8.0', '8.4', '9.7'],
     repository: 'local',
-    kills: ['migrate', 'users', 'credentials', 'resync', 'priorities', 'rows', 'drills', 'schema'],
+    kills: ['migrate', 'users', 'credentials', 'resync', 'priorities', 'rows', 'drills'],
   },
   {
     ...REPLICATED,
