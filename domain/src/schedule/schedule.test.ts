@@ -249,7 +249,8 @@ describe('recurring drills', () => {
   });
 
   it('do not wait for a verification, and nothing else waits for a restore drill that was started by hand', () => {
-    const why = (kind: string, origin: ScheduleOrder['origin']): unknown => whyHeld({ ...cluster, backupWork: { operationId: 'op', kind } }, new Date(nowMs), origin);
+    const why = (kind: string, origin: ScheduleOrder['origin']): unknown =>
+      whyHeld({ ...cluster, backupWork: { operationId: 'op', kind } }, new Date(nowMs), origin);
     expect([why('verify-backup', 'auto-drill'), why('drill-restore', 'request')]).toEqual([undefined, undefined]);
   });
 
