@@ -37,7 +37,7 @@ const planOf = (...asked: Parameters<typeof ask>) => {
 };
 
 describe('peers', () => {
-  const NEEDS_PRIMARY = /migration|cdc|pool|endpoint|inspect|upgrade|user|database|extensions|-restore|in-place|promote|fail-over|resync|replication/;
+  const NEEDS_PRIMARY = /migration|cdc|pool|endpoint|inspect|upgrade|user|database|extensions|(?<!drill)-restore|in-place|promote|fail-over|resync|replication/;
 
   it.each([voters(4), peersShape('kafka', 4), peersShape('cassandra', 4), LONE, SHARDS])('of $engine get a plan or a reason for every operation', (shape) => {
     for (const { name, input } of OPERATIONS.filter((operation) => operation.name !== 'rehearse-upgrade')) {

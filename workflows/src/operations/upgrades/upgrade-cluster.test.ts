@@ -56,7 +56,9 @@ it('TimescaleDB is upgraded offline, and the refusal of a live upgrade says why'
 });
 
 it('an unfinished upgrade refuses what would change only one set of nodes', () => {
-  const refused = OPERATIONS.filter(({ name }) => !makesCluster(name) && /restore|stop|rotate|cdc|configure|promote|reboot|update|replication/.test(name));
+  // The restore drill uses only a sandbox, as a verification does.
+  const changesNodes = /(?<!drill-)restore|stop|rotate|cdc|configure|promote|reboot|update|replication/;
+  const refused = OPERATIONS.filter(({ name }) => !makesCluster(name) && changesNodes.test(name));
   expect(refused.length).toBeGreaterThan(10);
   for (const operation of refused.filter(({ confirmWith }) => confirmWith === undefined)) {
     const input = isAboutNode(operation) ? { nodeId: node(5).nodeId, confirm: node(5).name } : {};
