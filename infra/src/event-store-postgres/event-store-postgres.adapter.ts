@@ -10,7 +10,7 @@ import { migrate } from '../migrations/index.js';
 import { Announcer, POLL_MS, WakeUp } from './announcements.js';
 import { append, appendWithin, importFacts } from './append.js';
 import { createPool, sqlOn, toPortError } from './pool.js';
-import { expectReached, listStreamEnds, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, type Upcasters } from './read.js';
+import { expectReached, listStreamEnds, listStreams, readAll, readHead, readNewest, readOperationBounds, readStream, readStreams, type Upcasters } from './read.js';
 import { ReplicatedFacts } from './replicated-facts.js';
 
 const RECONNECT_DELAY_MS = 250;
@@ -71,7 +71,8 @@ export class PostgresEventStore implements EventStoreAdapter {
   }
 
   readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
-    return this.guard(async () => this.states.readEach(await listStreamEnds(this.pool, prefix), fold));
+    const readWhole = (streams: readonly string[]): Promise<RecordedFact[]> => readStreams(this.pool, this.upcasters, streams);
+    return this.guard(async () => this.states.readEach(await listStreamEnds(this.pool, prefix), fold, readWhole));
   }
 
   readOperationBounds(operationId: string): Promise<RecordedFact[]> {

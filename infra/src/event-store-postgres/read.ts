@@ -161,12 +161,17 @@ const LIST_STREAMS = {
 
 const LIST_STREAM_ENDS = {
   name: 'list-stream-ends',
-  text: `select stream, (select event_id from event_store.events where stream = begun.stream order by version desc limit 1) as "lastId"
-    from (${LIST_STREAMS.text}) as begun`,
+  text: `select stream, event_id as "lastId", version::int as "lastVersion" from (${LIST_STREAMS.text}) as begun,
+    lateral (select event_id, version from event_store.events where stream = begun.stream order by version desc limit 1) as last`,
 };
 
 export const listStreamEnds = async (pool: Pool, prefix: string): Promise<StreamEnd[]> =>
   (await pool.query<StreamEnd>({ ...LIST_STREAM_ENDS, values: [prefix] })).rows;
+
+export const readStreams = async (pool: Pool, upcasters: Upcasters, streams: readonly string[]): Promise<RecordedFact[]> => {
+  const { rows } = await pool.query<FactRow>(`select ${COLUMNS} from event_store.events where stream = any($1) order by stream, version`, [streams]);
+  return rows.map((row) => toFact(row, upcasters));
+};
 
 export const listStreams = async (pool: Pool, prefix: string): Promise<string[]> => {
   const { rows } = await pool.query<{ stream: string }>({ ...LIST_STREAMS, values: [prefix] });

@@ -35,7 +35,14 @@ const READS_AT_ONCE = 4;
 export interface StreamEnd {
   readonly stream: string;
   readonly lastId?: string;
+  readonly lastVersion?: number;
 }
+
+/** Returns all facts of these streams, each stream's in order. */
+type ReadWhole = (streams: readonly string[]) => Promise<RecordedFact[]>;
+
+/** Bounds the facts that are in memory at once. */
+const STREAMS_PER_READ = 200;
 
 const keyOf = <S>(stream: string, { name, shape }: StateFold<S>): string => JSON.stringify([stream, name, shape]);
 
@@ -60,14 +67,25 @@ export class StreamStates {
     return state;
   }
 
-  /** A stream whose last fact is named, and has been folded before, is not read. */
-  async readEach<S>(streams: readonly StreamEnd[], fold: StateFold<S>): Promise<Map<string, S>> {
+  /** A stream whose last fact is named, and has been folded before, is not read. @param readWhole for streams too short for a stored state */
+  async readEach<S>(streams: readonly StreamEnd[], fold: StateFold<S>, readWhole?: ReadWhole): Promise<Map<string, S>> {
+    if (readWhole !== undefined) await this.foldShort(streams, fold, readWhole);
     const entries = await pLimit(READS_AT_ONCE).map(streams, async ({ stream, lastId }) => {
       const remembered = this.remembered.get(keyOf(stream, fold)) as StreamState<S> | undefined;
       const found = remembered !== undefined && remembered.last.id === lastId ? remembered : await this.read(stream, fold);
       return found === undefined ? [] : [[stream, found.state] as const];
     });
     return new Map(entries.flat());
+  }
+
+  private async foldShort<S>(streams: readonly StreamEnd[], fold: StateFold<S>, readWhole: ReadWhole): Promise<void> {
+    const unknown = streams.filter(({ stream, lastVersion = Infinity }) => lastVersion < FACTS_PER_STATE - 1 && !this.remembered.has(keyOf(stream, fold)));
+    for (let from = 0; from < unknown.length; from += STREAMS_PER_READ) {
+      const states = new Map<string, StreamState<S>>();
+      const facts = await readWhole(unknown.slice(from, from + STREAMS_PER_READ).map(({ stream }) => stream));
+      for (const fact of facts) states.set(fact.stream, evolved(fold, states.get(fact.stream), fact));
+      for (const [stream, state] of states) this.remember(keyOf(stream, fold), state);
+    }
   }
 
   /** Undefined when the stream does not hold the last fact of `known`, or no fact that is wanted. */
