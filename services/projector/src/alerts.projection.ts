@@ -1,5 +1,5 @@
 import {
-  ALERT_TYPES, dnsFailureText, FAILOVER, isBackupWork, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
+  ALERT_TYPES, BACKUP, dnsFailureText, FAILOVER, KEEPER, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
   type OperationEvent, type BackupEvent, type DnsEvent, type RecordedFact,
 } from '@holdfast/domain';
 import type { PoolClient } from 'pg';
@@ -51,6 +51,9 @@ const replace = async (client: PoolClient, table: string, changes: readonly Chan
   if (rows.length > 0) await client.query(`insert into ${table} select * from jsonb_populate_recordset(null::${table}, $1::jsonb)`, [JSON.stringify(rows)]);
 };
 
+/** The keeper reports the failure of its own backups and proofs as a problem with backups. */
+const REPORTED_BY_KEEPER = [BACKUP, 'verify-backup'];
+
 const signalChanges = (fact: RecordedFact): Change[] => {
   const { at, meta: { actor } } = fact;
   const { type, data } = fact as unknown as ClusterEvent | OperationEvent | BackupEvent | DnsEvent;
@@ -84,8 +87,7 @@ const signalChanges = (fact: RecordedFact): Change[] => {
     case 'OperationStuck':
       return [set(operationId, { type: 'stuck', at, operationId, text: `Step ${data.step}: ${firstLine(data.problem.message)}` })];
     case 'OperationFailed': {
-      // Scheduled backups and their proofs are reported as problems with backups.
-      if (isBackupWork(data.kind) && actor.startsWith('system:')) return [notStuck];
+      if (actor === KEEPER && REPORTED_BY_KEEPER.includes(data.kind)) return [notStuck];
       return [notStuck, set(data.kind, { type: 'failed', at, operationId, kind: data.kind, actor, text: `Step ${data.step}: ${firstLine(data.problem.message)}` })];
     }
     case 'OperationSucceeded': {
