@@ -78,12 +78,22 @@ describe('the probe', () => {
       ...{ writes: 0, gaps: [] },
     });
 
-  it('adds up the gaps in which it failed, but not the time before its first write, nor slow writes', () => {
-    expect(resultOfProbe(probed('fails', 1000, 1025, 'fails', 'fails', 1500, 2200, 'fails', 2300), 'one')).toEqual({
+  it('adds up the gaps in which it failed, but not the time before its first write, nor writes that were hardly slow', () => {
+    expect(resultOfProbe(probed('fails', 1000, 1025, 'fails', 'fails', 1500, 1590, 'fails', 1690), 'one')).toEqual({
       durationMs: 575,
       gaps: [
         { from: at(1025), to: at(1500) },
-        { from: at(2200), to: at(2300) },
+        { from: at(1590), to: at(1690) },
+      ],
+    });
+  });
+
+  it.each([50, 2000])('adds a write that was held to a failure of %i ms', (failedMs) => {
+    expect(resultOfProbe(probed(0, 25, 1025, 1050, 'fails', 1050 + failedMs), 'one')).toEqual({
+      durationMs: 1000 + failedMs,
+      gaps: [
+        { from: at(25), to: at(1025) },
+        { from: at(1050), to: at(1050 + failedMs) },
       ],
     });
   });
@@ -93,10 +103,10 @@ describe('the probe', () => {
     expect(result).toEqual({ durationMs: 375, gaps: [{ from: at(25), to: at(400) }], isDirect: true });
   });
 
-  it('loses no time when its list of gaps is full', () => {
+  it('loses no time when its list of gaps is full, and counts none twice', () => {
     const attempts = Array.from({ length: 30 }, (_, index) => [index * 100, 'fails' as const]).flat();
-    const { durationMs, gaps } = resultOfProbe(probed(...attempts), 'one');
-    expect([durationMs, gaps?.length]).toEqual([2900, GAPS_MAX]);
+    const { durationMs, gaps } = resultOfProbe(probed(...attempts, 3000, 3500, 'fails', 3600), 'one');
+    expect([durationMs, gaps?.length]).toEqual([3600, GAPS_MAX]);
   });
 
   it('measures nothing if another probe saw the beginning', () => {
