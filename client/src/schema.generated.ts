@@ -4054,7 +4054,7 @@ export interface components {
             nextCursor?: string;
         };
         AvailabilityReport: {
-            /** @description The share of the period in which clients could write, from 0 to 1. Absent for an empty period. */
+            /** @description The share of the known time in which clients could write, from 0 to 1. Absent if there is none. */
             availability?: number;
             cluster: {
                 id: string;
@@ -4115,6 +4115,17 @@ export interface components {
              * @description No earlier than the deployment.
              */
             since: string;
+            /** @description Times whose outages, restores and drills are unknown, because Holdfast was recovered from an earlier backup. */
+            unknown: {
+                durationMs: number;
+                readonly events: components["schemas"]["EventReference"][];
+                /** Format: date-time */
+                from: string;
+                /** Format: date-time */
+                to: string;
+            }[];
+            /** @description The sum of `unknown`. */
+            unknownMs: number;
             /** @description How long faults kept clients from writing. */
             unplannedMs: number;
             /**

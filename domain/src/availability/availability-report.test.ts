@@ -6,6 +6,8 @@ import type { DeployClusterInput } from '../cluster/deployment.rules.js';
 import { healthStream, type NodeCondition } from '../health/node-health.js';
 import type { DomainEvent, RecordedFact } from '../kernel/fact.js';
 import { operationStream, type PlannedStep } from '../operation/operation.state.js';
+import type { EventStore, StateFold } from '../ports/event-store.js';
+import { CONTROL_PLANE_STREAM } from '../ports/provider.js';
 import { reportAvailability, type AvailabilityReport } from './availability-report.js';
 
 /** Times are seconds after the deployment. */
@@ -46,12 +48,21 @@ const journal = (kind: string, ...entries: (readonly [seconds: number, type: str
   entries.forEach(([seconds, type, step]) => append(operationStream(kind), seconds, { type, data: step === undefined ? {} : { step } }));
 const end = (seconds: number, kind: string): void => record(seconds, succeeded(kind, kind));
 
-const report = (from = 0, to = 1000): Promise<AvailabilityReport> =>
-  reportAvailability(
-    { readStream: (stream, { fromVersion = 0, limit = Infinity } = {}) => Promise.resolve(streams.get(stream)?.slice(fromVersion, fromVersion + limit) ?? []) },
-    clusterId,
-    { fromMs: from * 1000, toMs: to * 1000 },
-  );
+/** The events that the report has read itself. A real store has snapshots for its states. */
+let factsRead = 0;
+const store: Pick<EventStore, 'readStream' | 'readState'> = {
+  readStream: (stream, { fromVersion = 0, limit = Infinity } = {}) => {
+    const facts = streams.get(stream)?.slice(fromVersion, fromVersion + limit) ?? [];
+    factsRead += facts.length;
+    return Promise.resolve(facts);
+  },
+  readState: <S>(stream: string, fold: StateFold<S>, { at }: { at?: Date } = {}) => {
+    const facts = streams.get(stream)?.filter((fact) => Date.parse(fact.at) <= Number(at)) ?? [];
+    const [state, last] = [JSON.stringify(facts.reduce((before, fact) => fold.evolve(before, fact), fold.initial)), facts.at(-1)];
+    return Promise.resolve(last && { state: JSON.parse(state) as S, beganAt: '', last });
+  },
+};
+const report = (from = 0, to = 1000): Promise<AvailabilityReport> => reportAvailability(store, clusterId, { fromMs: from * 1000, toMs: to * 1000 });
 const outages = async (from?: number, to?: number): Promise<string[]> =>
   (await report(from, to)).outages.map(({ fromMs, toMs, isPlanned }) => `${fromMs / 1000}-${toMs / 1000} ${isPlanned ? 'planned' : 'unplanned'}`);
 
@@ -143,6 +154,31 @@ describe('a fault', () => {
     end(200, 'stop-cluster');
     record(300, { type: 'ClusterStarted', data: { clusterId } });
     expect(await outages()).toEqual(['100-200 unplanned', '200-300 planned']);
+    expect(await outages(400)).toEqual([]);
+  });
+
+  it('is forgotten while its node is set aside, even if that was before the period', async () => {
+    const swap = (seconds: number, era: number): void => record(seconds, { type: 'NodesSwapped', data: { clusterId, era, replacedIds: [] } });
+    const other = { clusterId, nodeId: 'other', aside: true };
+    record(50, { type: 'NodeReserved', data: { ...node(1), ...other } } as ClusterEvent);
+    record(60, endpointOn('EndpointProvisioned', node(1).nodeId));
+    see(100, 1, 'unreachable');
+    swap(200, 1);
+    record(210, endpointOn('EndpointMoved', node(3).nodeId));
+    swap(300, 2);
+    see(500, 1, 'closed');
+    see(520, 1, 'healthy');
+    expect([await outages(), await outages(400)]).toEqual([['100-200 unplanned', '500-520 unplanned'], ['500-520 unplanned']]);
+  });
+
+  it('of a holder that a live upgrade has set aside counts until the endpoint has moved', async () => {
+    record(1, endpointOn('EndpointProvisioned', node(2).nodeId));
+    record(50, { type: 'NodeReserved', data: { ...node(1), clusterId, nodeId: 'other', aside: true } } as ClusterEvent);
+    record(60, { type: 'UpgradeStarted', data: { clusterId, id: 'upgrade', from: '17', to: '18' } });
+    record(100, { type: 'NodesSwapped', data: { clusterId, era: 1, replacedIds: [] } });
+    see(200, 2, 'unreachable');
+    record(230, endpointOn('EndpointMoved', 'other'));
+    expect(await outages()).toEqual(['200-230 unplanned']);
   });
 });
 
@@ -233,7 +269,7 @@ describe('a drill', () => {
 it('lists the restores of the period, from a stream of many pages', async () => {
   for (let seconds = 0; seconds < 1200; seconds += 1) {
     const proof = { outcome: seconds === 1100 ? 'damaged' : 'proven', at: iso(seconds), durationMs: seconds };
-    const type = seconds % 2 === 1 ? 'BackupTaken' : seconds === 1100 ? 'BackupCopyVerified' : 'BackupVerified';
+    const type = seconds % 2 === 1 ? 'BackupProblemSolved' : seconds === 1100 ? 'BackupCopyVerified' : 'BackupVerified';
     append(backupsStream(clusterId), seconds, { type, data: { backupId: `b-${seconds}`, proof } }, 'verify');
   }
   expect((await report(0, 2000)).restores).toHaveLength(600);
@@ -241,6 +277,59 @@ it('lists the restores of the period, from a stream of many pages', async () => 
     { backupId: 'b-1098', outcome: 'proven', durationMs: 1098, fromSecond: false, operationId: 'verify', events: [{ version: 1098 }] },
     { backupId: 'b-1100', outcome: 'damaged', fromSecond: true },
   ]);
+});
+
+describe('a period', () => {
+  it('is reported without reading the years before and after it', async () => {
+    const DAY = 86_400;
+    for (let day = 1; day < 2000; day += 1) {
+      see(day * DAY, 1, 'unreachable');
+      see(day * DAY + 20, 1, 'healthy');
+      record(day * DAY, failed(`backup-${day}`, 'back-up-cluster'));
+      append(backupsStream(clusterId), day * DAY, { type: 'BackupProblemSolved', data: {} });
+    }
+    factsRead = 0;
+    expect(await outages(1000 * DAY, 1001 * DAY)).toEqual([`${1000 * DAY}-${1000 * DAY + 20} unplanned`]);
+    expect(factsRead).toBeLessThanOrEqual(3 * 500);
+  });
+
+  it('names the earlier events of an outage that it begins in', async () => {
+    const typesFrom = async (from: number): Promise<unknown> => (await report(from)).outages[0]?.events.map(({ type }) => type);
+    see(100, 1, 'unreachable');
+    see(150, 1, 'healthy');
+    record(190, { type: 'NodeFenced', data: about(1) });
+    record(200, { type: 'ClusterStopped', data: { clusterId } });
+    record(210, failed('backup', 'back-up-cluster'));
+    expect([await typesFrom(120), await typesFrom(250)]).toEqual([['NodeUnhealthy', 'NodeHealthy'], ['ClusterStopped']]);
+  });
+
+  it('has the steps and the measurement of a drill that it begins in', async () => {
+    accept(100, 'drill-switchover', SWITCHOVER);
+    journal('drill-switchover', [102, 'StepStarted', 'fence'], [106, 'StepCompleted', 'promote']);
+    expect(await outages(104)).toEqual(['104-106 planned']);
+    const gaps = [{ from: iso(103), to: iso(105) }];
+    record(120, { type: 'DrillCompleted', data: { clusterId, drill: 'switchover', durationMs: 2000, gaps } }, 'drill-switchover');
+    end(122, 'drill-switchover');
+    expect([await outages(104), await outages(104, 121), (await report(121)).drills]).toMatchObject([
+      ['104-105 planned'],
+      ['104-105 planned'],
+      [{ durationMs: 2000 }],
+    ]);
+  });
+
+  it('lists the time that a recovery of Holdfast has lost, once, and counts no outage in it', async () => {
+    const recover = (seconds: number): void => append(CONTROL_PLANE_STREAM, seconds, { type: 'ControlPlaneRecovered', data: { backupAt: iso(103) } });
+    accept(100, 'promote-node', SWITCHOVER);
+    journal('promote-node', [102, 'StepStarted', 'fence']);
+    record(500, failed('promote-node', 'promote-node'));
+    [500, 510].forEach(recover);
+    expect(await outages()).toEqual(['102-103 planned']);
+    expect((await report()).unknown).toMatchObject([
+      { fromMs: 103_000, toMs: 500_000, events: [{ type: 'ControlPlaneRecovered' }] },
+      { fromMs: 500_000, toMs: 510_000 },
+    ]);
+    expect([(await report(200, 300)).unknown, (await report(600)).unknown]).toMatchObject([[{ fromMs: 200_000, toMs: 300_000 }], []]);
+  });
 });
 
 it('covers only the time from the deployment to the deletion', async () => {

@@ -5,6 +5,11 @@ export type EventReference = Pick<RecordedFact, 'id' | 'stream' | 'version' | 't
 
 export const referenceTo = ({ id, stream, version, type, at }: RecordedFact): EventReference => ({ id, stream, version, type, at });
 
+export const distinctEvents = (first: readonly EventReference[], second: readonly EventReference[]): EventReference[] => [
+  ...first,
+  ...second.filter(({ id }) => first.every((event) => event.id !== id)),
+];
+
 /** `probe`: a drill has measured it. `steps`: an operation's steps that pause writes took so long. `state`: the health and roles of the nodes. */
 export const OUTAGE_SOURCES = ['probe', 'steps', 'state'] as const;
 
@@ -24,11 +29,17 @@ export interface Outage extends Period {
   readonly events: readonly EventReference[];
 }
 
-/** Returns outages that lie in the period and do not overlap, oldest first. Time that is both planned and unplanned counts as unplanned. */
-export const distinctOutages = (outages: readonly Outage[], period: Period): Outage[] => {
-  const within = outages.map((each) => ({ ...each, fromMs: Math.max(each.fromMs, period.fromMs), toMs: Math.min(each.toMs, period.toMs) })).filter(lasts);
+export const cutTo = <P extends Period>(period: Period, times: readonly P[]): P[] =>
+  times.map((each) => ({ ...each, fromMs: Math.max(each.fromMs, period.fromMs), toMs: Math.min(each.toMs, period.toMs) })).filter(lasts);
+
+/**
+ * Returns outages that lie in the known part of the period and do not overlap, oldest first.
+ * Time that is both planned and unplanned counts as unplanned.
+ */
+export const distinctOutages = (outages: readonly Outage[], period: Period, unknown: readonly Period[]): Outage[] => {
+  const within = outsideAll(cutTo(period, outages), unknown);
   const unplanned = merged(within.filter(({ isPlanned }) => !isPlanned));
-  const planned = unplanned.reduce((parts, fault) => parts.flatMap((part) => outside(part, fault)), merged(within.filter(({ isPlanned }) => isPlanned)));
+  const planned = outsideAll(merged(within.filter(({ isPlanned }) => isPlanned)), unplanned);
   return [...unplanned, ...planned].sort(byStart);
 };
 
@@ -50,8 +61,11 @@ const joined = (first: Outage, second: Outage): Outage => ({
   ...first,
   toMs: Math.max(first.toMs, second.toMs),
   operationIds: [...new Set([...first.operationIds, ...second.operationIds])],
-  events: [...new Map([...first.events, ...second.events].map((event) => [event.id, event])).values()],
+  events: distinctEvents(first.events, second.events),
 });
+
+const outsideAll = (outages: Outage[], others: readonly Period[]): Outage[] =>
+  others.reduce((parts, other) => parts.flatMap((part) => outside(part, other)), outages);
 
 const outside = (outage: Outage, other: Period): Outage[] =>
   [

@@ -1,49 +1,35 @@
 // The outages that follow from a cluster's roles and from what the watcher has recorded of its nodes.
-import type { ClusterEvent } from '../cluster/cluster.events.js';
-import type { ClusterNode, ClusterShape } from '../cluster/cluster.shape.js';
-import { ABSENT_CLUSTER, evolveCluster, FAILOVER, type Cluster, type ExistingCluster } from '../cluster/cluster.state.js';
+import { FAILOVER, type ExistingCluster } from '../cluster/cluster.state.js';
 import { holderOf } from '../cluster/endpoint-roles.js';
-import { confirmsCommits } from '../cluster/sync-policy.js';
-import { topologyOf } from '../cluster/topology.js';
-import { watchedNodes, type HealthEvent } from '../health/node-health.js';
+import type { HealthEvent } from '../health/node-health.js';
 import type { RecordedFact } from '../kernel/fact.js';
-import { writerOf } from '../migration/migration.state.js';
-import { referenceTo, type Outage } from './outage.js';
+import { isMeantForWrites, obstacleOf, type Fault, type Obstacle } from './obstacle.js';
+import { distinctEvents, referenceTo, type EventReference, type Outage } from './outage.js';
+import { FAULTS_FOLD, type Faults, type Past } from './past.js';
 
-type Fault = RecordedFact<Extract<HealthEvent, { type: 'NodeUnhealthy' }>>;
-
-/** Why clients cannot write. Without faults, an operation has brought that about. */
-interface Obstacle {
-  readonly cause: string;
-  readonly faults: readonly Fault[];
-}
-
-/** A standby, and the target of a migration before its cut-over, are not meant to take writes. */
-export const isMeantForWrites = (cluster: ClusterShape): boolean =>
-  ['running', 'stopped'].includes(cluster.status) && cluster.standby === undefined && writerOf(cluster) !== 'source';
-
-/** Is given a cluster's events in their order, and keeps only its state and the outages. */
+/** Begins with the states at `fromMs`, is given the cluster's later events in their order, and keeps only the states and the outages. */
 export class StateOutages {
-  private cluster: Cluster = ABSENT_CLUSTER;
   /** Newest first, by the time at which the watcher first saw what each records. */
   private readonly pending: RecordedFact<HealthEvent>[];
-  /** By the id of the node or machine. */
-  private readonly faults = new Map<string, Fault>();
   private readonly ended: Outage[] = [];
   private open: Outage | undefined;
 
-  constructor(health: readonly RecordedFact<HealthEvent>[]) {
+  constructor(
+    fromMs: number,
+    private past: Past,
+    private faults: Faults,
+    health: readonly RecordedFact<HealthEvent>[],
+  ) {
     this.pending = health.toSorted((one, other) => Date.parse(one.data.since) - Date.parse(other.data.since)).reverse();
+    this.judge(fromMs, past.blockedBy === undefined ? [] : [past.blockedBy]);
   }
 
-  add(fact: RecordedFact<ClusterEvent>): void {
+  add(fact: RecordedFact, after: Past): void {
     const atMs = Date.parse(fact.at);
     this.addHealthUntil(atMs);
     if (fact.type === 'EndpointMoved') this.addLostHolder(fact);
-    // The watcher forgets the nodes of a stopped cluster, and so would never record that they are healthy again.
-    if (fact.type === 'ClusterStopped') this.faults.clear();
-    this.cluster = evolveCluster(this.cluster, fact as Parameters<typeof evolveCluster>[1]);
-    this.judge(atMs, fact);
+    this.past = after;
+    this.judge(atMs, [referenceTo(fact)]);
   }
 
   /** Call it after the last event that is earlier than this time. */
@@ -55,34 +41,43 @@ export class StateOutages {
   private addHealthUntil(timeMs: number): void {
     for (let next = this.pending.at(-1); next !== undefined && Date.parse(next.data.since) <= timeMs; next = this.pending.at(-1)) {
       this.pending.pop();
-      if (next.type === 'NodeHealthy') this.faults.delete(next.data.nodeId);
-      else this.faults.set(next.data.nodeId, next as Fault);
-      this.judge(Date.parse(next.data.since), next);
+      this.faults = FAULTS_FOLD.evolve(this.faults, next);
+      this.judge(Date.parse(next.data.since), [referenceTo(next)]);
     }
+  }
+
+  /** The watcher forgets a node that is stopped or set aside, and so never records that a fault from before has ended. */
+  private faultOf(id: string): Fault | undefined {
+    const fault = this.faults[id];
+    return fault !== undefined && Date.parse(fault.event.at) >= (this.past.watchedSinceMs[id] ?? Infinity) ? fault : undefined;
   }
 
   /** An unreachable server may be on a machine whose proxy still runs. Only the move of the endpoint shows that it was not. */
   private addLostHolder(move: RecordedFact): void {
-    const holder = holderOf(this.cluster as ExistingCluster);
-    const fault = this.faults.get(String(holder?.id));
-    if (fault?.data.condition !== 'unreachable' || !isMeantForWrites(this.cluster as ExistingCluster)) return;
-    const cause = `${fault.data.name}, which held the endpoint, was unreachable.`;
-    const times = { fromMs: Date.parse(fault.data.since), toMs: Date.parse(move.at) };
-    this.ended.push({ ...times, cause, isPlanned: false, source: 'state', operationIds: [move.meta.correlationId], events: [fault, move].map(referenceTo) });
+    const cluster = this.past.cluster as ExistingCluster;
+    const fault = this.faultOf(String(holderOf(cluster)?.id));
+    if (fault?.condition !== 'unreachable' || !isMeantForWrites(cluster)) return;
+    const cause = `${fault.name}, which held the endpoint, was unreachable.`;
+    const times = { fromMs: Date.parse(fault.since), toMs: Date.parse(move.at) };
+    this.ended.push({ ...times, cause, isPlanned: false, source: 'state', operationIds: [move.meta.correlationId], events: [fault.event, referenceTo(move)] });
   }
 
-  private judge(atMs: number, fact: RecordedFact): void {
-    const { cluster, open } = this;
+  /** @param events those that have brought the present state about */
+  private judge(atMs: number, events: readonly EventReference[]): void {
+    const [{ cluster }, open] = [this.past, this.open];
     if (cluster.status === 'absent') return;
-    const obstacle = isMeantForWrites(cluster) ? obstacleOf(cluster, this.faults) : undefined;
+    const obstacle = obstacleOf(cluster, (id) => this.faultOf(id));
     const { busyWith } = cluster;
     const isPlanned = obstacle?.faults.length === 0 && (cluster.status === 'stopped' || (busyWith !== undefined && busyWith.kind !== FAILOVER));
     if (open !== undefined && obstacle !== undefined && open.isPlanned === isPlanned) return void (this.open = alsoFor(open, obstacle));
-    if (open !== undefined) this.ended.push({ ...open, toMs: atMs, events: [...open.events, referenceTo(fact)] });
+    if (open !== undefined) this.ended.push({ ...open, toMs: atMs, events: [...open.events, ...events] });
     this.open = obstacle && {
       ...{ fromMs: atMs, toMs: Infinity, cause: obstacle.cause, isPlanned, source: 'state' as const },
       operationIds: isPlanned && busyWith !== undefined ? [busyWith.operationId] : [],
-      events: [...new Set([...obstacle.faults, fact])].map(referenceTo),
+      events: distinctEvents(
+        obstacle.faults.map(({ event }) => event),
+        events,
+      ),
     };
   }
 }
@@ -91,29 +86,8 @@ export class StateOutages {
 const alsoFor = (outage: Outage, { cause, faults }: Obstacle): Outage => ({
   ...outage,
   cause: outage.cause.includes(cause) ? outage.cause : `${outage.cause} ${cause}`,
-  events: [...outage.events, ...faults.filter(({ id }) => outage.events.every((event) => event.id !== id)).map(referenceTo)],
+  events: distinctEvents(
+    outage.events,
+    faults.map(({ event }) => event),
+  ),
 });
-
-const obstacleOf = (cluster: ExistingCluster, faults: ReadonlyMap<string, Fault>): Obstacle | undefined => {
-  if (cluster.status === 'stopped') return { cause: 'The cluster was stopped.', faults: [] };
-  const nodes = watchedNodes(cluster);
-  const faultsOf = (some: readonly ClusterNode[], harmless: readonly string[]): Fault[] =>
-    some.flatMap(({ id }) => faults.get(id) ?? []).filter(({ data }) => !harmless.includes(data.condition));
-  const endpoint = holderOf(cluster) === undefined ? faults.get(String(cluster.endpoint?.machineId)) : undefined;
-  if (endpoint !== undefined) return { cause: 'The machine of the endpoint was unreachable.', faults: [endpoint] };
-  if (topologyOf(cluster).allTakeWrites) {
-    const down = faultsOf(nodes, ['lagging']);
-    return down.length === nodes.length ? { cause: 'No member took writes.', faults: down } : undefined;
-  }
-  const primaries = nodes.filter(({ role }) => role === topologyOf(cluster).roles.primary);
-  // A successor may still be recorded with what was wrong with it as a replica.
-  const [lost] = faultsOf(primaries, ['lagging', 'replication-broken']);
-  if (lost !== undefined) return { cause: `The primary ${lost.data.name} was not healthy (${lost.data.condition}).`, faults: [lost] };
-  const fenced = primaries.find(({ status }) => status === 'fenced');
-  if (fenced !== undefined) return { cause: `The primary ${fenced.name} was fenced.`, faults: [] };
-  const replicas = nodes.filter(({ role }) => role === 'replica');
-  const able = replicas.filter(({ status, returning }) => status === 'active' || returning);
-  const away = faultsOf(able, ['lagging']);
-  const isWaiting = confirmsCommits(cluster) && replicas.length > 0 && away.length === able.length;
-  return isWaiting ? { cause: 'Synchronous commits had no replica to acknowledge them.', faults: away } : undefined;
-};

@@ -4,8 +4,8 @@ import { ENDPOINT_REPLACEMENT, endsCluster, FAILOVER, REPAIR } from '../cluster/
 import { TAKING_OVER } from '../grammar/terms.js';
 import type { RecordedFact } from '../kernel/fact.js';
 import type { OperationEvent } from '../operation/operation.state.js';
+import { isMeantForWrites } from './obstacle.js';
 import { referenceTo, type Outage } from './outage.js';
-import { isMeantForWrites } from './state-outages.js';
 
 const REMEDIES: readonly string[] = [FAILOVER, ENDPOINT_REPLACEMENT, REPAIR];
 

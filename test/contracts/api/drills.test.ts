@@ -1,5 +1,6 @@
 // Requests for drills, their recurrence in a window, and their report.
 import { afterAll, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { HOUR_MS } from '@holdfast/domain/grammar';
 import { expectProblem } from './api.harness.js';
 import { join, tokenOf } from './api.people-support.js';
 import { WindowScene } from './windows.scene.js';
@@ -56,5 +57,15 @@ describe('a drill', () => {
     expectProblem(await scene.api.get('/clusters/shop/availability?since=2099-01-01T00:00:00Z', scene.ana), 422, 'empty-period');
     expectProblem(await scene.api.get('/clusters/shop/availability?since=soon', scene.ana), 400, 'malformed-request');
     expect(await get('/clusters/shop/availability?until=2020-01-01T00:00:00Z')).not.toHaveProperty('availability');
+  });
+
+  it('is reported without the time that a recovery of Holdfast has lost', async () => {
+    await scene.at(scene.nowMs + HOUR_MS);
+    await scene.recover();
+    const { since, until, unknown, unknownMs, availability } = await get('/clusters/shop/availability');
+    expect(unknown).toMatchObject([{ from: since, durationMs: unknownMs, events: [{ type: 'ControlPlaneRecovered' }] }]);
+    expect([unknownMs >= HOUR_MS, unknown[0].to <= until, availability]).toEqual([true, true, 1]);
+    const lost = await get(`/clusters/shop/availability?since=${new Date(scene.nowMs - HOUR_MS / 2).toISOString()}&until=${unknown[0].to}`);
+    expect([lost.unknownMs > 0, lost.availability]).toEqual([true, undefined]);
   });
 });

@@ -31,10 +31,17 @@ export const availabilityView = z
     until: z.iso.datetime().meta({ description: 'No later than now, or than the deletion.' }),
     plannedMs: z.int().meta({ description: 'How long requested and scheduled operations kept clients from writing, including stops.' }),
     unplannedMs: z.int().meta({ description: 'How long faults kept clients from writing.' }),
-    availability: z.number().optional().meta({ description: 'The share of the period in which clients could write, from 0 to 1. Absent for an empty period.' }),
+    unknownMs: z.int().meta({ description: 'The sum of `unknown`.' }),
+    availability: z
+      .number()
+      .optional()
+      .meta({ description: 'The share of the known time in which clients could write, from 0 to 1. Absent if there is none.' }),
     provenRestores: z.int(),
     failedRestores: z.int(),
     isTruncated: z.boolean().meta({ description: `Whether a list has only its newest ${ROWS_MAX} rows. The totals cover all.` }),
+    unknown: z
+      .array(z.object({ from: z.iso.datetime(), to: z.iso.datetime(), durationMs: z.int(), events }))
+      .meta({ description: 'Times whose outages, restores and drills are unknown, because Holdfast was recovered from an earlier backup.' }),
     outages: z.array(
       z.object({
         from: z.iso.datetime(),
@@ -78,9 +85,16 @@ export type AvailabilityView = z.infer<typeof availabilityView>;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 const totalOf = (periods: readonly Period[]): number => periods.reduce((sum, { fromMs, toMs }) => sum + toMs - fromMs, 0);
+const viewTimes = <P extends Period>({ fromMs, toMs, ...rest }: P): { from: string; to: string; durationMs: number } & Omit<P, keyof Period> => ({
+  from: iso(fromMs),
+  to: iso(toMs),
+  durationMs: toMs - fromMs,
+  ...rest,
+});
 
-export const viewAvailability = ({ id, name }: ExistingCluster, { period, outages, restores, drills }: AvailabilityReport): AvailabilityView => {
+export const viewAvailability = ({ id, name }: ExistingCluster, { period, unknown, outages, restores, drills }: AvailabilityReport): AvailabilityView => {
   const plannedMs = totalOf(outages.filter(({ isPlanned }) => isPlanned));
+  const knownMs = totalOf([period]) - totalOf(unknown);
   const provenRestores = restores.filter(({ outcome }) => outcome === 'proven').length;
   return {
     cluster: { id, name },
@@ -88,11 +102,13 @@ export const viewAvailability = ({ id, name }: ExistingCluster, { period, outage
     until: iso(period.toMs),
     plannedMs,
     unplannedMs: totalOf(outages) - plannedMs,
-    ...(totalOf([period]) > 0 && { availability: 1 - totalOf(outages) / totalOf([period]) }),
+    unknownMs: totalOf(unknown),
+    ...(knownMs > 0 && { availability: 1 - totalOf(outages) / knownMs }),
     provenRestores,
     failedRestores: restores.length - provenRestores,
     isTruncated: [outages, restores, drills].some(({ length }) => length > ROWS_MAX),
-    outages: outages.slice(-ROWS_MAX).map(({ fromMs, toMs, ...rest }) => ({ from: iso(fromMs), to: iso(toMs), durationMs: toMs - fromMs, ...rest })),
+    unknown: unknown.map(viewTimes),
+    outages: outages.slice(-ROWS_MAX).map(viewTimes),
     restores: restores.slice(-ROWS_MAX),
     drills: drills.slice(-ROWS_MAX),
   };

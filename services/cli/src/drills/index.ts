@@ -31,25 +31,29 @@ const showReport: Leaf<{ readonly since?: string; readonly until?: string }> = {
 };
 
 const summaryLines = (report: Report, { atTerminal }: CliContext): string[] => {
-  const { cluster, since, until, availability, plannedMs, unplannedMs, provenRestores, failedRestores } = report;
-  if (availability === undefined) return [`Cluster ${cluster.name} was not deployed in this period.`];
+  const { cluster, since, until, availability, plannedMs, unplannedMs, unknownMs, provenRestores, failedRestores } = report;
+  if (since === until) return [`Cluster ${cluster.name} was not deployed in this period.`];
   return [
     `Cluster       ${cluster.name} (${cluster.id})`,
     `Period        ${showTime(since, atTerminal)} to ${showTime(until, atTerminal)}`,
     // Rounded down, so that a period with an outage never shows 100 %.
-    `Writable      ${(Math.floor(availability * 1e6) / 1e4).toFixed(4)} %`,
+    `Writable      ${availability === undefined ? 'unknown' : `${(Math.floor(availability * 1e6) / 1e4).toFixed(4)} %`}`,
     `Unavailable   ${showDuration(unplannedMs)} unplanned, ${showDuration(plannedMs)} planned`,
+    ...(unknownMs > 0 ? [`Unknown       ${showDuration(unknownMs)}, which these figures leave out`] : []),
     `Restores      ${provenRestores} proven, ${failedRestores} failed`,
     ...(report.isTruncated ? ['Only the newest rows are listed. For the others, choose an earlier --until.'] : []),
   ];
 };
 
-const detailLines = ({ outages, restores, drills }: Report, { atTerminal }: CliContext): string[] => {
+const detailLines = ({ unknown, outages, restores, drills }: Report, { atTerminal }: CliContext): string[] => {
   const entry = (at: string, durationMs: number | undefined, text: string, events: Events): string[] => [
     `  ${showTime(at, atTerminal)}  ${(durationMs === undefined ? '-' : showDuration(durationMs)).padStart(10)}  ${text}`,
     ...events.map(({ type, stream, version }) => `      ${type}, event ${version} of ${stream}`),
   ];
   const sections = {
+    Unknown: unknown.flatMap(({ from, durationMs, events }) =>
+      entry(from, durationMs, 'Holdfast was recovered from a backup, and lost the later events.', events),
+    ),
     'Writes were unavailable': outages.flatMap(({ from, durationMs, isPlanned, cause, events }) =>
       entry(from, durationMs, `${isPlanned ? 'planned' : 'unplanned'}: ${cause}`, events),
     ),

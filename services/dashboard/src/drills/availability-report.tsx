@@ -11,7 +11,7 @@ import { DataTable, Facts, Link, Loaded, Section, useUrlState } from '../parts/p
 type Report = Schemas['AvailabilityReport'];
 
 const ROWS_AT_FIRST = 20;
-/** The report reads all of a cluster's events, so it is loaded again only after those that end something. */
+/** The report reads all events of its period, so it is loaded again only after those that end something. */
 const ENDS = /^(Operation(Succeeded|Failed|Cancelled|Undone)|Node(Unhealthy|Healthy))$/;
 
 export const AvailabilityReport = ({ cluster: { id, name } }: { cluster: Cluster }): ReactNode => {
@@ -39,7 +39,7 @@ export const AvailabilityReport = ({ cluster: { id, name } }: { cluster: Cluster
     </Button>
   );
   return (
-    <Section title="Report for auditors" description={description} actions={report.data?.availability !== undefined && download}>
+    <Section title="Report for auditors" description={description} actions={report.data?.since !== report.data?.until && download}>
       <form action={choose}>
         <Group align="flex-end" gap="xs">
           <TextInput name="since" label="Since" placeholder="30d" defaultValue={since} />
@@ -56,7 +56,7 @@ export const AvailabilityReport = ({ cluster: { id, name } }: { cluster: Cluster
 
 const Contents = ({ report }: { report: Report }): ReactNode => {
   const { since, until, availability, plannedMs, unplannedMs, provenRestores, failedRestores } = report;
-  if (availability === undefined) return <Text c="dimmed">The cluster was not deployed in this period.</Text>;
+  if (since === until) return <Text c="dimmed">The cluster was not deployed in this period.</Text>;
   return (
     <>
       <Facts>
@@ -67,11 +67,16 @@ const Contents = ({ report }: { report: Report }): ReactNode => {
             </>
           ),
           // Rounded down, so that a period with an outage never shows 100 %.
-          Writable: `${(Math.floor(availability * 1e6) / 1e4).toFixed(4)} %`,
+          Writable: availability === undefined ? 'Unknown' : `${(Math.floor(availability * 1e6) / 1e4).toFixed(4)} %`,
           Unavailable: `${showDuration(unplannedMs)} unplanned, ${showDuration(plannedMs)} planned`,
           Restores: `${provenRestores} proven, ${failedRestores} failed`,
         }}
       </Facts>
+      {report.unknown.map(({ from, to }) => (
+        <Text key={from}>
+          These figures leave out <Time at={from} exact /> to <Time at={to} exact />: Holdfast was recovered from a backup, and lost the events of that time.
+        </Text>
+      ))}
       <Entries
         label="Times without writes"
         rows={report.outages}
