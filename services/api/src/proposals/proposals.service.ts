@@ -56,17 +56,20 @@ export class ProposalsService {
     const subject: Subject = { ...(await this.subjectOf(context, wish)), ...(wish.inWindow === true && { inWindow: true }) };
     const isRepeat = ({ proposals }: Proposals): boolean => {
       const first = proposals.find((each) => each.proposalId === proposalId);
-      if (first === undefined || isSameSubject(first, subject)) return first !== undefined;
+      // The first has also the fields that were pinned.
+      const input = { ...(operationOf(subject.kind).pins && first?.input), ...subject.input };
+      if (first === undefined || isSameSubject(first, { ...subject, input })) return first !== undefined;
       throw new Problem(409, 'idempotency-key-reused', 'This Idempotency-Key was used for another proposal.');
     };
     if (isRepeat((await this.read(context)).state)) return proposalId;
-    const { plan, planHash, clusterName } = await this.plan(context, subject);
+    const { plan, planHash, clusterName, request } = await this.plan(context, subject);
+    const pinned = { ...subject, input: { ...subject.input, ...operationOf(subject.kind).pins?.(request.input) } };
     if (wish.planHash !== undefined && wish.planHash !== planHash) throw new Problem(412, 'plan-changed', 'The plan has changed and no longer has this hash. Review the new plan and send its hash.', { plan, planHash });
-    const proposed = { ...subject, proposalId, clusterName: subject.clusterName ?? clusterName, plan, planHash, proposer: await this.partyOf(context.token) };
+    const proposed = { ...pinned, proposalId, clusterName: subject.clusterName ?? clusterName, plan, planHash, proposer: await this.partyOf(context.token) };
     let reused: Proposal | undefined;
     await this.record(context, wish.reason, (current) => {
       if (isRepeat(current.state)) return accept();
-      reused = wish.reuse === true ? findEqual(current, subject, context.token) : undefined;
+      reused = wish.reuse === true ? findEqual(current, pinned, context.token) : undefined;
       return reused === undefined ? decideProposal(current.state, project, proposed, current.now) : accept();
     });
     return reused?.proposalId ?? proposalId;

@@ -120,7 +120,10 @@ const storedRequest = (
   const { nodeId, confirm } = request.input as Pick<StoredRequest, 'nodeId' | 'confirm'>;
   return {
     requester: token.session?.person === undefined ? { tokenId: token.id } : { memberId: token.id },
-    input: withExactTimes(operation, Object.fromEntries(Object.entries(body as object).filter(([name]) => name in operation.input))),
+    input: {
+      ...withExactTimes(operation, Object.fromEntries(Object.entries(body as object).filter(([name]) => name in operation.input))),
+      ...operation.pins?.(request.input),
+    },
     nodeId,
     confirm,
     ...(operation.withAllowlist && { address }),
