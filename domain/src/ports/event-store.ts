@@ -73,7 +73,7 @@ export interface EventStore {
    */
   readState<S>(stream: string, fold: StateFold<S>, options?: { at?: Date }): Promise<StreamState<S> | undefined>;
   /** The present states of all streams with this prefix, by the stream's name. For reports: a fact that a failover may still lose can be among them. */
-  readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>>;
+  readStates<S>(prefix: string, fold: StateFold<S>, isWanted?: (stream: string) => boolean): Promise<ReadonlyMap<string, S>>;
   /** The fact that accepted an operation, and the one that ended it, whichever cluster's stream they are in; empty for an unknown operation. */
   readOperationBounds(operationId: string): Promise<RecordedFact[]>;
   /** Returns the sorted names of the streams with this prefix. */

@@ -94,8 +94,8 @@ export class KurrentDbEventStore implements EventStoreAdapter {
     return this.states.read(stream, fold, options.at);
   }
 
-  async readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
-    const streams = (await this.listStreams(prefix)).map((stream) => ({ stream }));
+  async readStates<S>(prefix: string, fold: StateFold<S>, isWanted: (stream: string) => boolean = () => true): Promise<ReadonlyMap<string, S>> {
+    const streams = (await this.listStreams(prefix)).filter(isWanted).map((stream) => ({ stream }));
     return this.states.readEach(streams, fold);
   }
 

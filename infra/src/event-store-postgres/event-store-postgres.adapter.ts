@@ -70,9 +70,12 @@ export class PostgresEventStore implements EventStoreAdapter {
     return this.read(() => this.states.read(stream, fold, options.at), (state) => state?.last);
   }
 
-  readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
+  readStates<S>(prefix: string, fold: StateFold<S>, isWanted: (stream: string) => boolean = () => true): Promise<ReadonlyMap<string, S>> {
     const readWhole = (streams: readonly string[]): Promise<RecordedFact[]> => readStreams(this.pool, this.upcasters, streams);
-    return this.guard(async () => this.states.readEach(await listStreamEnds(this.pool, prefix), fold, readWhole));
+    return this.guard(async () => {
+      const wanted = (await listStreamEnds(this.pool, prefix)).filter(({ stream }) => isWanted(stream));
+      return this.states.readEach(wanted, fold, readWhole);
+    });
   }
 
   readOperationBounds(operationId: string): Promise<RecordedFact[]> {

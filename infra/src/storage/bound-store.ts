@@ -86,9 +86,9 @@ export class BoundStore implements EventStore {
     return known && { ...known, last: placed(generation, known.last) };
   }
 
-  async readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
+  async readStates<S>(prefix: string, fold: StateFold<S>, isWanted?: (stream: string) => boolean): Promise<ReadonlyMap<string, S>> {
     await this.confirm();
-    return this.adapter.readStates(prefix, fold);
+    return this.adapter.readStates(prefix, fold, isWanted);
   }
 
   async readOperationBounds(operationId: string): Promise<RecordedFact[]> {

@@ -1,6 +1,7 @@
 // Forecasts on the real API and event store. test/simulation/what-if.ts compares them with what then happens.
-import { afterAll, beforeAll, expect, it } from '@jest/globals';
-import type { ControlPlaneMember } from '@holdfast/domain';
+import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
+import { clusterStream, type ControlPlaneMember } from '@holdfast/domain';
+import { clusterIdFor } from '../../../services/api/src/clusters/cluster-locator.js';
 import { ApiHarness, expectProblem } from './api.harness.js';
 import { bearer, inProject, join } from './api.people-support.js';
 import { recordCluster } from './api.what-if.scene.js';
@@ -93,4 +94,16 @@ it('says in a plan which single points it adds, outside what is hashed', async (
   await recordCluster(api.store, 'pair', ['a', 'b'], { replication: 'async' });
   expect(await addedBy('pair', 'set-priority', { node: 'pair-2', to: 'never' })).toEqual(['server pair-1', 'zone a']);
   expect(await addedBy('pair', 'set-replication', { to: 'sync' })).toEqual(['server pair-2', 'zone b']);
+});
+
+it('reads a deleted cluster only once', async () => {
+  await recordCluster(api.store, 'gone', ['a', 'b', 'c']);
+  const clusterId = clusterIdFor('gone', 1);
+  const meta = { actor: 'system:test', correlationId: 'test' };
+  await api.store.append(clusterStream(clusterId), 'any', [{ id: crypto.randomUUID(), type: 'ClusterDeleted', schemaVersion: 1, data: { clusterId }, meta }]);
+  await singlePoints();
+  const reads = jest.spyOn(api.dependencies.store, 'readStates');
+  await singlePoints();
+  const streams = (await Promise.all(reads.mock.results.map(({ value }) => value))).flatMap((states) => [...states.keys()]);
+  expect([streams.includes(clusterStream(clusterIdFor('shop', 1))), streams.filter((stream) => stream.includes(clusterId))]).toEqual([true, []]);
 });

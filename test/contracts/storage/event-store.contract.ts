@@ -247,6 +247,7 @@ export const eventStoreContract = (name: string, make: () => Promise<EventStoreH
       expect(Object.fromEntries(await store.readStates(prefix, fold))).toEqual({ [`${prefix}a`]: 'A', [`${prefix}b`]: 'A' });
       for (const name of ['b', 'c']) await store.append(`${prefix}${name}`, 'any', [fact('B')]);
       expect(Object.fromEntries(await store.readStates(prefix, fold))).toEqual({ [`${prefix}a`]: 'A', [`${prefix}b`]: 'AB', [`${prefix}c`]: 'B' });
+      expect([...(await store.readStates(prefix, fold, (stream) => stream.endsWith('c'))).keys()]).toEqual([`${prefix}c`]);
     });
 
     it('says how far a reader has come who wants none of what there is', async () => {

@@ -75,8 +75,8 @@ export class MemoryEventStore implements EventStore {
     return folded(fold, until);
   }
 
-  async readStates<S>(prefix: string, fold: StateFold<S>): Promise<ReadonlyMap<string, S>> {
-    return new Map((await this.listStreams(prefix)).map((stream) => [stream, this.stateOf(stream, fold)!.state]));
+  async readStates<S>(prefix: string, fold: StateFold<S>, isWanted: (stream: string) => boolean = () => true): Promise<ReadonlyMap<string, S>> {
+    return new Map((await this.listStreams(prefix)).filter(isWanted).map((stream) => [stream, this.stateOf(stream, fold)!.state]));
   }
 
   async readOperationBounds(operationId: string): Promise<RecordedFact[]> {

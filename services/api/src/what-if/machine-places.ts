@@ -33,9 +33,12 @@ export class MachinePlaces {
   /** Reads only what these clusters need. */
   static async read(store: Pick<EventStore, 'readStates'>, clusters: readonly ClusterShape[]): Promise<MachinePlaces> {
     const traits = clusters.map(({ provider }) => traitsOfProvider(provider));
+    const streams = new Set(clusters.map(({ id }) => holdingsStream(id)));
     const [hosts, holdings] = await Promise.all([
       traits.some(({ hasHosts }) => hasHosts) ? store.readStates(HOST_STREAM_PREFIX, HOST_FOLD) : undefined,
-      traits.some(({ isCloud }) => isCloud) ? store.readStates(HOLDINGS_STREAM_PREFIX, HOLDINGS_FOLD) : new Map<string, Holdings>(),
+      traits.some(({ isCloud }) => isCloud)
+        ? store.readStates(HOLDINGS_STREAM_PREFIX, HOLDINGS_FOLD, (stream) => streams.has(stream))
+        : new Map<string, Holdings>(),
     ]);
     const registered = [...(hosts?.values() ?? [])].filter((host) => host.status === 'registered');
     return new MachinePlaces(registered, holdings);
