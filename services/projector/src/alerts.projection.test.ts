@@ -9,6 +9,8 @@ it.each([
   ['end-backup-inspection', KEEPER, true],
   ['drill-restore', SCHEDULER, true],
   ['verify-backup', 'token:admin', true],
+  ['rehearse-schema-change', 'token:admin', false],
+  ['rehearse-upgrade', 'token:admin', false],
 ])('a failed %s of %s leaves a signal for an alert: %s', async (kind, actor, isSignalled) => {
   const inserted: unknown[] = [];
   const query = (text: string, [rows]: [string]): void => void (text.startsWith('insert') && inserted.push(...(JSON.parse(rows) as unknown[])));

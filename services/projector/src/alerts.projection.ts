@@ -1,5 +1,5 @@
 import {
-  ALERT_TYPES, BACKUP, dnsFailureText, FAILOVER, KEEPER, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
+  ALERT_TYPES, BACKUP, dnsFailureText, FAILOVER, isRehearsal, KEEPER, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
   type OperationEvent, type BackupEvent, type DnsEvent, type RecordedFact,
 } from '@holdfast/domain';
 import type { PoolClient } from 'pg';
@@ -88,6 +88,8 @@ const signalChanges = (fact: RecordedFact): Change[] => {
       return [set(operationId, { type: 'stuck', at, operationId, text: `Step ${data.step}: ${firstLine(data.problem.message)}` })];
     case 'OperationFailed': {
       if (actor === KEEPER && REPORTED_BY_KEEPER.includes(data.kind)) return [notStuck];
+      // Finding a failure is a rehearsal's purpose. Its copy is gone, so no later success could end the alert.
+      if (isRehearsal(data.kind)) return [notStuck];
       return [notStuck, set(data.kind, { type: 'failed', at, operationId, kind: data.kind, actor, text: `Step ${data.step}: ${firstLine(data.problem.message)}` })];
     }
     case 'OperationSucceeded': {
