@@ -4133,6 +4133,8 @@ export interface components {
              * @description No later than now, or than the deletion.
              */
             until: string;
+            /** @description False if the cluster was not deployed at any time of the period. The report is then empty. */
+            wasDeployed: boolean;
         };
         Backup: {
             /**

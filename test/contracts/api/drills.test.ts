@@ -1,6 +1,9 @@
 // Requests for drills, their recurrence in a window, and their report.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { HOUR_MS } from '@holdfast/domain/grammar';
+import { runCommandLine } from '../../support/command-line.js';
 import { expectProblem } from './api.harness.js';
 import { join, tokenOf } from './api.people-support.js';
 import { WindowScene } from './windows.scene.js';
@@ -56,7 +59,8 @@ describe('a drill', () => {
     expectProblem(await scene.api.get('/clusters/shop/availability', await join(scene.api, scene.project, 'vera', 'viewer')), 403, 'forbidden');
     expectProblem(await scene.api.get('/clusters/shop/availability?since=2099-01-01T00:00:00Z', scene.ana), 422, 'empty-period');
     expectProblem(await scene.api.get('/clusters/shop/availability?since=soon', scene.ana), 400, 'malformed-request');
-    expect(await get('/clusters/shop/availability?until=2020-01-01T00:00:00Z')).not.toHaveProperty('availability');
+    const { wasDeployed, availability } = await get('/clusters/shop/availability?until=2020-01-01T00:00:00Z');
+    expect([wasDeployed, availability]).toEqual([false, undefined]);
   });
 
   it('is reported without the time that a recovery of Holdfast has lost', async () => {
@@ -68,4 +72,24 @@ describe('a drill', () => {
     const lost = await get(`/clusters/shop/availability?since=${new Date(scene.nowMs - HOUR_MS / 2).toISOString()}&until=${unknown[0].to}`);
     expect([lost.unknownMs > 0, lost.availability]).toEqual([true, undefined]);
   });
+});
+
+it('the command line names the drills that there are, and shows the events that a report names', async () => {
+  const home = mkdtempSync(`${tmpdir()}/holdfast-drills-`);
+  writeFileSync(`${home}/admin-token`, scene.api.token);
+  await scene.api.app.listen(0, '127.0.0.1');
+  const env = { HOLDFAST_HOME: home, HOLDFAST_API_URL: await scene.api.app.getUrl() };
+  const run = (line: string) => runCommandLine(env, '--project', scene.project, ...line.split(' '));
+  try {
+    await scene.api.facts.append(scene.clusterId, { type: 'ClusterStopped', data: { clusterId: scene.clusterId } });
+    await scene.at(scene.nowMs + HOUR_MS);
+    await scene.recover();
+    expect((await run('drills report shop')).out).toMatch(/^Unknown +\d.*leave out/m);
+    await scene.at(scene.nowMs + HOUR_MS);
+    const [, version, stream] = /ClusterStopped, version (\d+) of (\S+)/.exec((await run('drills report shop')).out) ?? [];
+    expect((await run(`facts ${stream}`)).out).toMatch(new RegExp(`\tClusterStopped\t.*\t${version}$`, 'm'));
+    expect((await run('clusters window set shop --drills switch')).err).toContain('switchover, failover, restore, or off');
+  } finally {
+    rmSync(home, { recursive: true });
+  }
 });

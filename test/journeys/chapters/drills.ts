@@ -21,7 +21,7 @@ export const DRILLS: readonly Chapter[] = [
         await expectReported(life, drill, id);
       }
       const printed = await run(life.stack, `drills report ${NAME} --since 1d`);
-      expect(printed).toMatch(/switchover succeeded.*\n +DrillCompleted, event \d+ of cluster-[^]*failover succeeded/);
+      expect(printed).toMatch(/switchover succeeded.*\n +DrillCompleted, version \d+ of cluster-[^]*failover succeeded/);
     },
   },
   {

@@ -27,6 +27,7 @@ const events = z
 export const availabilityView = z
   .object({
     cluster: z.object({ id: z.string(), name: z.string() }),
+    wasDeployed: z.boolean().meta({ description: 'False if the cluster was not deployed at any time of the period. The report is then empty.' }),
     since: z.iso.datetime().meta({ description: 'No earlier than the deployment.' }),
     until: z.iso.datetime().meta({ description: 'No later than now, or than the deletion.' }),
     plannedMs: z.int().meta({ description: 'How long requested and scheduled operations kept clients from writing, including stops.' }),
@@ -98,6 +99,7 @@ export const viewAvailability = ({ id, name }: ExistingCluster, { period, unknow
   const provenRestores = restores.filter(({ outcome }) => outcome === 'proven').length;
   return {
     cluster: { id, name },
+    wasDeployed: period.toMs > period.fromMs,
     since: iso(period.fromMs),
     until: iso(period.toMs),
     plannedMs,

@@ -1,6 +1,6 @@
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { components } from '@holdfast/client';
-import { splitList } from '@holdfast/domain/grammar';
+import { cleanName, DRILL_KINDS, splitList } from '@holdfast/domain/grammar';
 import { millisecondsOf, numberOf } from '../client/arguments.js';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
@@ -62,7 +62,11 @@ const showWindow: Leaf<object> = {
 type WindowTexts = Record<'day' | 'time' | 'timeZone' | 'autoUpdate' | 'autoReboot', string>;
 type WindowOptions = Partial<WindowTexts & Record<'length' | 'rebootWeeks' | 'drillWeeks', number> & { readonly drills: string[] }>;
 
-const drillsIn = (text: string): string[] => (text.trim().toLowerCase() === 'off' ? [] : splitList(text));
+const drillsIn = (text: string): string[] => {
+  const drills = cleanName(text) === 'off' ? [] : splitList(text).map(cleanName);
+  if (drills.every((drill) => DRILL_KINDS.some((kind) => kind === drill))) return drills;
+  throw new InvalidArgumentError(`Expected any of ${DRILL_KINDS.join(', ')}, or off.`);
+};
 
 const setWindow: Leaf<Reasoned & WindowOptions> = {
   usage: 'set <cluster>',

@@ -32,7 +32,7 @@ const showReport: Leaf<{ readonly since?: string; readonly until?: string }> = {
 
 const summaryLines = (report: Report, { atTerminal }: CliContext): string[] => {
   const { cluster, since, until, availability, plannedMs, unplannedMs, unknownMs, provenRestores, failedRestores } = report;
-  if (since === until) return [`Cluster ${cluster.name} was not deployed in this period.`];
+  if (!report.wasDeployed) return [`Cluster ${cluster.name} was not deployed in this period.`];
   return [
     `Cluster       ${cluster.name} (${cluster.id})`,
     `Period        ${showTime(since, atTerminal)} to ${showTime(until, atTerminal)}`,
@@ -48,7 +48,7 @@ const summaryLines = (report: Report, { atTerminal }: CliContext): string[] => {
 const detailLines = ({ unknown, outages, restores, drills }: Report, { atTerminal }: CliContext): string[] => {
   const entry = (at: string, durationMs: number | undefined, text: string, events: Events): string[] => [
     `  ${showTime(at, atTerminal)}  ${(durationMs === undefined ? '-' : showDuration(durationMs)).padStart(10)}  ${text}`,
-    ...events.map(({ type, stream, version }) => `      ${type}, event ${version} of ${stream}`),
+    ...events.map(({ type, stream, version }) => `      ${type}, version ${version} of ${stream}`),
   ];
   const sections = {
     Unknown: unknown.flatMap(({ from, durationMs, events }) =>

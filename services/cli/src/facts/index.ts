@@ -33,6 +33,8 @@ const factColumns = (context: CliContext): readonly Column<FactView>[] => [
   { header: 'step', cell: (fact) => fact.meta.step },
   { header: 'reason', cell: (fact) => fact.meta.reason },
   { header: 'data', cell: (fact) => (context.atTerminal ? shorten(toSafeJsonLine(fact.data)) : toSafeJsonLine(fact.data)) },
+  // Last, so that the fields that scripts cut out keep their places.
+  { header: 'version', cell: (fact) => fact.version },
 ];
 
 const shorten = (text: string): string => (text.length <= DATA_CHARACTERS_MAX ? text : `${text.slice(0, DATA_CHARACTERS_MAX - 1)}…`);

@@ -39,7 +39,7 @@ export const AvailabilityReport = ({ cluster: { id, name } }: { cluster: Cluster
     </Button>
   );
   return (
-    <Section title="Report for auditors" description={description} actions={report.data?.since !== report.data?.until && download}>
+    <Section title="Report for auditors" description={description} actions={report.data?.wasDeployed === true && download}>
       <form action={choose}>
         <Group align="flex-end" gap="xs">
           <TextInput name="since" label="Since" placeholder="30d" defaultValue={since} />
@@ -56,7 +56,7 @@ export const AvailabilityReport = ({ cluster: { id, name } }: { cluster: Cluster
 
 const Contents = ({ report }: { report: Report }): ReactNode => {
   const { since, until, availability, plannedMs, unplannedMs, provenRestores, failedRestores } = report;
-  if (since === until) return <Text c="dimmed">The cluster was not deployed in this period.</Text>;
+  if (!report.wasDeployed) return <Text c="dimmed">The cluster was not deployed in this period.</Text>;
   return (
     <>
       <Facts>
