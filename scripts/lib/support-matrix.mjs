@@ -57,6 +57,7 @@ const CHANGES = [
   ['rehearsal on `local`: sharded Valkey', ...shownBy('e2e/rehearsal valkey-sharded')],
   ['schema change: PostgreSQL, MySQL, MariaDB', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/ssh', 'journey/cloud')],
   ['other rehearsals', '**preview**', '`contract/statement-planner`, `journey/mysql`, `journey/valkey`, `journey/galera`, `journey/shards`'],
+  ['drills: PostgreSQL, MySQL, Valkey', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/valkey')],
 ];
 
 const CELLS = { works: 'works', preview: '**preview**', 'not-built': 'not built', 'not-in-engine': '–' };

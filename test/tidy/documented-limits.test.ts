@@ -32,6 +32,7 @@ import { LISTING_BYTES_MAX, NAMES_MAX } from '../../infra/src/repositories/limit
 import { OWN_CONNECTIONS } from '../../infra/src/storage/index.js';
 import { RATE_LIMITS } from '../../services/api/src/access/access-hook.js';
 import { MUTE_DAYS_MAX } from '../../services/api/src/alerts/alerts.module.js';
+import * as availability from '../../services/api/src/audit/availability.controller.js';
 import { BODY_LIMIT_BYTES } from '../../services/api/src/create-api.js';
 import { STREAMS_PER_TOKEN_MAX } from '../../services/api/src/facts/facts.module.js';
 import { LIMIT_DEFAULT, LIMIT_MAX } from '../../services/api/src/http/requests.js';
@@ -88,6 +89,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   'Replacing a lost member or shard replica': [minutes(domain.REPLACE_AFTER_MS), `${REPLACEMENTS_PER_DAY_MAX} attempts`, hours(reaper.GRACE_MS)],
   Maintenance: [`at most ${days(domain.MAINTENANCE_MS_MAX)}`],
   'Termination protection': [`${SETTINGS.terminationProtection ? 'on' : 'off'} (`],
+  Drills: [`every ${plural(domain.drillsOf({}).drillWeeks, 'week')}`, `at most ${domain.DRILL_WEEKS_MAX}`, plural(availability.DEFAULT_DAYS, 'day')],
   'Drain grace period': [minutes(drain.GRACE_MS)],
   'Smallest group, smallest sharded cluster': [`${domain.MEMBERS_MIN} members`, `${domain.SHARDS_MIN} shards`],
   'Backups of a deleted cluster': [`${domain.DELETED_DAYS} days`],

@@ -8,7 +8,7 @@ import { Answers, Context, instant, type RequestContext } from '../http/requests
 import { Problem } from '../problems/problem.js';
 import { availabilityView, viewAvailability, type AvailabilityView } from '../views/availability.view.js';
 
-const DEFAULT_DAYS = 30;
+export const DEFAULT_DAYS = 30;
 
 const periodQuery = z.strictObject({
   since: instant.optional().meta({ description: `Default: ${DEFAULT_DAYS} days before \`until\`.` }),
