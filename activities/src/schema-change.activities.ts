@@ -24,13 +24,14 @@ export class SchemaChangeOnPrimary implements SchemaChangeActivities {
 
   async makeRestorePoint(context: StepContext, rehearsed: Rehearsed): Promise<{ restorePoint: string; notice: string }> {
     const { name } = await this.clusters.ledger.held(context);
-    const present = async (): Promise<string> => {
-      const { backup, at } = await capturePresent(accessFor(this.ports, context), context);
-      return at === undefined ? `--backup ${backup.id}` : `--at ${at}`;
-    };
+    const { backup, at } = await capturePresent(accessFor(this.ports, context), context);
+    const present = at === undefined ? `--backup ${backup.id}` : `--at ${at}`;
     const progress = await this.#progress(context, rehearsed);
-    const restorePoint = (progress.done > 0 || progress.mark !== undefined ? progress.restorePoint : undefined) ?? (await present());
-    return { restorePoint, notice: `The data before the change: ./holdfast backups restore ${name} ${restorePoint} --name NAME` };
+    const first = progress.done > 0 || progress.mark !== undefined ? progress.restorePoint : undefined;
+    const command = `./holdfast backups restore ${name} ${present} --name NAME`;
+    return first === undefined
+      ? { restorePoint: present, notice: `The data before the change: ${command}` }
+      : { restorePoint: first, notice: `The data before the remaining statements: ${command}\nFor the data before the whole file, use ${first}` };
   }
 
   async applySchemaChange(context: StepContext, rehearsed: Rehearsed, run: SchemaRun, restorePoint: string): Promise<void> {

@@ -1,12 +1,14 @@
 import { createHash } from 'node:crypto';
 import {
   accept,
+  dangersOf,
   inputReference,
   isOwnUser,
   LOCK_EFFECTS,
   schemaReportReference,
   secretPrefix,
   statementForAudit,
+  withoutLiterals,
   type AffectedQuery,
   type RehearsedStatement,
   type SchemaReport,
@@ -102,11 +104,13 @@ const measure = async ({ driver, target }: OnPrimary, session: SchemaSession, un
   for (const [index, unit] of units.entries()) {
     const outcome = await session.run(unit, () => Promise.resolve());
     if ('failure' in outcome) return { ...trial, failure: outcome.failure };
-    for (const [at, { locks, rewrites, ...times }] of outcome.measures.entries()) {
+    for (const [at, measured] of outcome.measures.entries()) {
+      const { locks, rewrites, ...times } = measured;
       const { line, text } = unit.statements[at] ?? unit.statements[0];
       const worst = locks.toSorted((one, other) => LOCK_EFFECTS.indexOf(other.blocks) - LOCK_EFFECTS.indexOf(one.blocks)).slice(0, LIMITS.tables);
       const summary = cut(statementForAudit(text, syntax), LIMITS.summaryCharacters);
-      trial.statements.push({ unit: index, line, summary, ...times, locks: worst, rewrites: rewrites.slice(0, LIMITS.tables) });
+      const dangers = dangersOf(withoutLiterals(text, syntax), measured);
+      trial.statements.push({ unit: index, line, summary, ...times, ...dangers, locks: worst, rewrites: rewrites.slice(0, LIMITS.tables) });
     }
     trial.fingerprints.push(await driver.fingerprint(target));
   }

@@ -13373,6 +13373,8 @@ export interface components {
             state: "failed" | "rehearsed" | "begun" | "applied";
             statements: {
                 changedRows?: number;
+                /** @enum {boolean} */
+                discardsData?: true;
                 /** @description On the copy. */
                 durationMs: number;
                 line: number;
@@ -13382,6 +13384,11 @@ export interface components {
                     mode: string;
                     table: string;
                 }[];
+                /**
+                 * @description Other writers wait for the changed rows until its transaction ends.
+                 * @enum {boolean}
+                 */
+                locksRows?: true;
                 readonly rewrites: string[];
                 /**
                  * @description On the cluster. `in-doubt`: it is running, or was interrupted.
@@ -13390,7 +13397,7 @@ export interface components {
                 state: "pending" | "in-doubt" | "applied";
                 /** @description Its beginning, without literals. */
                 summary: string;
-                /** @description Only with the permission `query.text`. */
+                /** @description Only with `query.text`. Without `credentials.administrator`, it ends where a password could begin. */
                 text?: string;
             }[];
             user: string;

@@ -1,4 +1,5 @@
 // HOLDFAST_TEST_ENGINES: postgresql, mariadb or mysql.
+import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -86,6 +87,10 @@ it('refuses a command of the client, and has nothing to apply', async () => {
   expect((await stack.cli('schema', 'apply', 'shop', '--confirm', 'shop')).stderr).toContain('No rehearsed file');
 });
 
+it('refuses a statement whose answer would fill the worker', async () => {
+  expect((await rehearse(`select repeat('x', 1000000) from orders`)).stderr).toContain('Line 1 returns more than 64 MiB');
+});
+
 it('reports a statement that fails on the copy, and shows its data only to those who may see it', async () => {
   expect(await rehearse(`${COUNT};\nalter table orders ${isPostgresql ? 'alter note type int using note::int' : 'modify note int'};`)).toMatchObject({
     exitCode: 1,
@@ -133,7 +138,9 @@ it('shows times, locks, rewrites and changed queries, waits for locks, and goes 
   expect([await outcomeOf(id), await runs(), (await report())['state']]).toEqual(['succeeded', 1, 'applied']);
   await expect(sql('select note from orders')).rejects.toThrow(/note/);
 
-  const [, point = ''] = /backups restore shop (--\S+ \S+)/.exec(JSON.stringify((await stack.api.get(`/operations/${id}`)).body)) ?? [];
+  const told = JSON.stringify((await stack.api.get(`/operations/${id}`)).body);
+  const [, latest, point = ''] = /backups restore shop (--\S+ \S+) --name.*?whole file, use (--\S+ [\w:.-]+)/.exec(told) ?? [];
+  expect([latest, point]).toEqual([expect.stringMatching(/^--/), expect.not.stringContaining(latest)]);
   await run(stack, `backups restore shop ${point} --name before --nodes 1 --no-backups --wait`);
   const statement = 'select note, concat(n) from orders, runs where orders.id = 7';
   expect((await stack.api.post('/clusters/before/statements', { statement })).body['rows']).toEqual([['private 7', '0']]);
@@ -192,4 +199,56 @@ it('asks a person about a statement that commits by itself, and about nothing th
   await stack.startPart('worker');
   expect([await outcomeOf(id), await outcomeOf(await apply())]).toEqual(['statement-in-doubt', 'statement-in-doubt']);
   expect([await outcomeOf(await apply({ inDoubt: 'applied' })), await runs()]).toEqual(['succeeded', 7]);
+});
+
+it('runs as another user and with rotated credentials, and does not go on without the session that the file needs', async () => {
+  await run(stack, 'credentials rotate shop --wait');
+  await run(stack, 'users create shop clerk --wait');
+  await run(stack, 'databases create shop my-books --owner clerk --wait');
+  const ledger = `create table ledger (id int primary key, n int); insert into ledger values (1, 1); alter table ledger ${isPostgresql ? 'alter n type' : 'modify n'} bigint`;
+  expect(await rehearse(ledger, '--user', 'clerk', '--database', 'my-books')).toMatchObject({ exitCode: 0 });
+  expect((await report())['statements'][2].rewrites).toEqual([expect.stringMatching(/\.ledger$/)]);
+  expect(await outcomeOf(await apply())).toBe('succeeded');
+  const asClerk = { user: 'clerk', database: 'my-books', statement: 'select count(*) from ledger' };
+  await eventually('the console answers', 60_000, async () => (await stack.api.post('/clusters/shop/statements', asClerk)).body['rows']);
+
+  await rehearsed('create temporary table work (id int);\nalter table orders add column late int;');
+  // As a comparison of rows leaves it.
+  if (isPostgresql) await sql('create schema holdfast_rows_0 create table table_1 (id int)');
+  const reader = await reading('orders');
+  expect(await outcomeOf(await apply({ lockTimeoutMs: 100, retryForMs: 0 }))).toBe('lock-timeout');
+  await reader.end();
+  expect(await outcomeOf(await apply())).toBe('session-lost');
+});
+
+it('does what the engine’s client would do with the file', async () => {
+  await sql('create table notes (id int primary key, note varchar(20))');
+  const swap = `begin isolation level repeatable read; set transaction read write; lock table notes;
+    create table notes2 (like notes including all); insert into notes2 select * from notes; drop table notes; alter table notes2 rename to notes; commit;`;
+  const prepared = `set @v = 'x'; update notes set id = 9 where note = @v; prepare s from 'alter table notes add more int'; execute s;`;
+  const file = `\uFEFF${isPostgresql ? swap : prepared}\r\ninsert into notes (id, note) values (1, 'a\rb');`;
+  await rehearsed(file);
+  expect((await report())['sha256']).toBe(createHash('sha256').update(file).digest('hex'));
+  const writer = await reading('notes');
+  if (isPostgresql) await writer.query(`insert into notes values (2, 'late')`);
+  const id = await apply({ lockTimeoutMs: isPostgresql ? 120_000 : 100 });
+  const waits = async (): Promise<boolean> =>
+    isPostgresql
+      ? (await sql(`select from pg_locks where not granted`)).length > 0
+      : ((await readCluster(stack, 'shop')).schemaChanges?.progress?.turn ?? 0) >= 9;
+  await eventually('it waits for the writer', 120_000, async () => (await waits()) || undefined);
+  await writer.query('commit');
+  await writer.end();
+  expect(await outcomeOf(id)).toBe('succeeded');
+  expect(await sql('select note from notes order by id')).toEqual([{ note: 'a\rb' }, ...(isPostgresql ? [{ note: 'late' }] : [])]);
+});
+
+it('does not try again what has blocked clients for long', async () => {
+  await rehearsed(`begin; ${COUNT}; select ${slowly(3)}; update notes set note = 'new'; commit;`);
+  expect(await run(stack, 'schema apply shop --plan-only')).toMatch(/Write pause +about 3/);
+  const writer = await reading('notes');
+  await writer.query(`update notes set note = 'held'`);
+  expect(await outcomeOf(await apply({ lockTimeoutMs: 100 }))).toBe('lock-timeout');
+  await writer.end();
+  expect((await readCluster(stack, 'shop')).schemaChanges?.progress?.turn).toBeLessThanOrEqual(2);
 });

@@ -16,6 +16,7 @@ export const GATE = {
     ...of('workflow', 'run-operation', 'runbooks.flags', 'runners', 'toy-operations', 'undoing', 'web-ui', 'without-temporal'),
     ...of('contract', 'activities', 'dispatcher', 'watcher', 'takeover', 'temporal-access', 'alerts', 'notifications', 'windows', 'backup-keeper'),
     'contract/drills',
+    'contract/schema-changes',
     ...of('contract', 'event-store', 'event-store-postgres', 'event-store-kurrentdb', 'unreplicated-events', 'projections', 'secrets', 'audit'),
   ],
   installation: ['machines/compose', 'e2e/package', 'contract/stack'],

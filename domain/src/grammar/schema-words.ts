@@ -8,13 +8,12 @@ const EFFECTS: Readonly<Record<TableLock['blocks'], string>> = {
   'reads-and-writes': 'blocks reads and writes',
 };
 
+type Effects = Pick<RehearsedStatement, 'locks' | 'rewrites' | 'changedRows' | 'locksRows' | 'discardsData'>;
+
 /** What a statement did on the copy, as phrases. */
-export const effectsInWords = ({
-  locks,
-  rewrites,
-  changedRows,
-}: Pick<RehearsedStatement, 'locks' | 'rewrites'> & { changedRows?: number | undefined }): string[] => [
-  ...locks.map(({ table, mode, blocks }) => `${mode} on ${table} (${EFFECTS[blocks]})`),
+export const effectsInWords = ({ locks, rewrites, changedRows, locksRows, discardsData }: Effects): string[] => [
+  ...locks.filter(({ blocks }) => blocks !== 'nothing' || !locksRows).map(({ table, mode, blocks }) => `${mode} on ${table} (${EFFECTS[blocks]})`),
   ...rewrites.map((table) => `rewrites ${table}`),
-  ...(changedRows === undefined ? [] : [`changes ${changedRows} ${changedRows === 1 ? 'row' : 'rows'}`]),
+  ...(changedRows === undefined ? [] : [`${locksRows ? 'locks and changes' : 'changes'} ${changedRows} ${changedRows === 1 ? 'row' : 'rows'}`]),
+  ...(discardsData ? ['discards data'] : []),
 ];

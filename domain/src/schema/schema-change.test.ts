@@ -1,7 +1,7 @@
 import { expect, it } from '@jest/globals';
 import { CLUSTER_ID, existing, servingCluster } from '../cluster/cluster.test-support.js';
 import { effectsInWords } from '../grammar/schema-words.js';
-import { decideProgress, longestBlockingMs, progressOf, schemaReportReference, type SchemaEvent } from './schema-change.js';
+import { dangersOf, decideProgress, longestBlockingMs, progressOf, schemaReportReference, type SchemaEvent } from './schema-change.js';
 import { REHEARSED } from './schema-change.test-support.js';
 
 const clusterId = CLUSTER_ID;
@@ -33,4 +33,23 @@ it('adds up how long a transaction blocks writers, and has words for statements'
     ['RowExclusiveLock on public.orders (blocks no client)', 'changes 5 rows'],
     ['RowExclusiveLock on public.orders (blocks no client)', 'changes 1 row'],
   ]);
+});
+
+it('counts the locks of rows until their transaction ends', () => {
+  const update = { ...REHEARSED.statements[1], locksRows: true, discardsData: true } as const;
+  expect(longestBlockingMs([update, REHEARSED.statements[1]])).toBe(40);
+  expect(effectsInWords(update)).toEqual(['locks and changes 5 rows', 'discards data']);
+});
+
+it.each<[string, number | undefined, string[]]>([
+  ['update a set b = ?', 5, ['locksRows']],
+  ['insert into a values (?)', 5, []],
+  ['DELETE FROM a', 5, ['locksRows', 'discardsData']],
+  [`alter table a ${'add b int, '.repeat(20)}drop column c`, undefined, ['discardsData']],
+  ['alter table a drop constraint b', undefined, []],
+  ['/*!50001 DROP TABLE a */', undefined, ['discardsData']],
+  ['create or replace table a (b int)', undefined, ['discardsData']],
+  ['create procedure p() delete from a', undefined, []],
+])('knows the dangers of %s', (words, changedRows, expected) => {
+  expect(Object.keys(dangersOf(words, { durationMs: 1, locks: [], rewrites: [], changedRows }))).toEqual(expected);
 });

@@ -16,6 +16,9 @@ export interface RehearsedStatement extends StatementMeasure {
   readonly line: number;
   /** Its beginning, without literals. */
   readonly summary: string;
+  /** Other writers wait for its `changedRows` until its unit ends. */
+  readonly locksRows?: true;
+  readonly discardsData?: true;
 }
 
 /** An expensive query that gets another plan, or fails if there is none `after`. */
@@ -100,11 +103,23 @@ export const decideProgress = (state: SchemaChanges, clusterId: string, next: Sc
     ? accept({ type: 'SchemaChangeProgressed', data: { clusterId, ...next } })
     : refuse('conflict', 'overtaken', 'Another attempt has gone on with this change.');
 
-/** The longest time for which a transaction kept others from writing to a table. */
+export const NOTICEABLE_BLOCKING_MS = 1_000;
+
+/** The longest time for which a transaction kept others from writing to a table, or to rows of it. */
 export const longestBlockingMs = (statements: readonly RehearsedStatement[]): number => {
   const byUnit = new Map<number, number>();
-  for (const { unit, durationMs, locks } of statements) {
-    if (locks.some(({ blocks }) => blocks.endsWith('writes'))) byUnit.set(unit, (byUnit.get(unit) ?? 0) + durationMs);
+  for (const { unit, durationMs, locks, locksRows } of statements) {
+    if (byUnit.has(unit) || locksRows || locks.some(({ blocks }) => blocks.endsWith('writes'))) byUnit.set(unit, (byUnit.get(unit) ?? 0) + durationMs);
   }
   return Math.max(0, ...byUnit.values());
 };
+
+const DEFINES_CODE = /^\W*\d*\s*create (?!or replace table)/i;
+const DISCARDS_DATA =
+  /\b(?:truncate(?! ?\()|drop (?:table|schema)|create or replace table|delete from)\b|\balter table\b.*\bdrop (?!constraint|default|not null|index|key|foreign|check|primary)/i;
+
+/** @param words the whole statement, without literals */
+export const dangersOf = (words: string, { changedRows = 0 }: StatementMeasure): Pick<RehearsedStatement, 'locksRows' | 'discardsData'> => ({
+  ...(changedRows > 0 && /\b(?:update|delete|merge|replace)\b/i.test(words) && { locksRows: true }),
+  ...(DISCARDS_DATA.test(words) && !DEFINES_CODE.test(words) && { discardsData: true }),
+});

@@ -26,7 +26,7 @@ export interface SchemaRehearsalActivities {
 export interface SchemaChangeActivities {
   /** Refuses if the file or the schema is no longer that of the rehearsal. */
   checkSchemaChange(context: StepContext, rehearsed: Rehearsed, run: SchemaRun): Promise<void>;
-  /** Returns the arguments that restore the data from before the file's first statement. */
+  /** Makes the present restorable. Returns the arguments that restore the data from before the file's first statement. */
   makeRestorePoint(context: StepContext, rehearsed: Rehearsed): Promise<{ readonly restorePoint: string; readonly notice: string }>;
   /** Facts SchemaChangeProgressed. */
   applySchemaChange(context: StepContext, rehearsed: Rehearsed, run: SchemaRun, restorePoint: string): Promise<void>;

@@ -1,6 +1,8 @@
 // Runs a rehearsed file so that no statement takes effect twice, whoever dies when. See docs/how-to/change-a-schema.md#when-it-is-interrupted.
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  longestBlockingMs,
+  NOTICEABLE_BLOCKING_MS,
   OPAQUE_MARK,
   type SchemaChanger,
   type SchemaProgress,
@@ -19,7 +21,7 @@ const PAUSE_MS = { first: 500, longest: 10_000 };
 export interface ScriptJob extends SchemaRun {
   readonly driver: SchemaChanger;
   readonly target: SchemaTarget;
-  readonly script: Pick<SchemaReport, 'units' | 'fingerprints'>;
+  readonly script: Pick<SchemaReport, 'rehearsal' | 'units' | 'fingerprints'>;
   readonly readProgress: () => Promise<SchemaProgress>;
   /** Throws unless it is the next turn. */
   readonly writeProgress: (next: SchemaProgress) => Promise<void>;
@@ -93,18 +95,22 @@ class ScriptRun {
   }
 
   private async apply(unit: ScriptUnit): Promise<void> {
-    const { retryForMs, signal } = this.job;
+    const { retryForMs, lockTimeoutMs, script, signal } = this.job;
     const [{ done }, began] = [this.progress, Date.now()];
     if (unit.statements.every(({ session }) => session === 'setting')) return this.repeat(unit).then(() => this.note(done + 1));
     for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.longest)) {
       signal.throwIfAborted();
+      const triedAt = Date.now();
       const outcome = await this.session.run(unit, (mark) => this.note(done, mark));
       if (!('failure' in outcome)) return this.note(done + 1);
       const { failure } = outcome;
+      // Each try would make clients wait as long again. MySQL waits for whole seconds.
+      const workedMs = Date.now() - triedAt - Math.ceil(lockTimeoutMs / 1000) * 1000;
+      const hasBlocked = Math.min(workedMs, longestBlockingMs(script.rehearsal.statements.filter((each) => each.unit === done))) >= NOTICEABLE_BLOCKING_MS;
       if (failure.effect !== 'unknown') await this.note(done);
       // A rollback restores neither variables nor the last inserted id.
       const isRepeatable = unit.statements.every(({ session }) => session === undefined || session === 'setting');
-      if (failure.effect !== 'blocked' || !isRepeatable || Date.now() - began >= retryForMs) throw new StatementFailed(failure);
+      if (failure.effect !== 'blocked' || !isRepeatable || hasBlocked || Date.now() - began >= retryForMs) throw new StatementFailed(failure);
       // Lets the clients through that have queued behind it.
       await delay(pauseMs, undefined, { signal });
     }

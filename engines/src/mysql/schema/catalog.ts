@@ -41,10 +41,14 @@ export interface Tables {
   readonly spaces: ReadonlyMap<string, string>;
 }
 
+/** InnoDB has `my-db` as `my@002ddb`. */
+const nameOfFile = (name: string): string => name.replaceAll(/@([0-9a-f]{4})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
+
 export const tablesOf = async (session: Session, database: string): Promise<Tables> => {
   const view = session.dialect.software === 'mariadb' ? 'INNODB_SYS_TABLES' : 'INNODB_TABLES';
-  const rows = await session.query(`SELECT NAME, SPACE FROM information_schema.${view} WHERE SUBSTRING_INDEX(NAME, '/', 1) = ?`, [database]);
-  const spaces = new Map(rows.map(({ NAME, SPACE }) => [(NAME ?? '').slice(database.length + 1), SPACE ?? '']));
+  const rows = await session.query(`SELECT NAME, SPACE FROM information_schema.${view}`);
+  const all = rows.map(({ NAME, SPACE }) => [nameOfFile(NAME ?? ''), SPACE ?? ''] as const);
+  const spaces = new Map(all.flatMap(([name, space]) => (name.startsWith(`${database}/`) ? [[name.slice(database.length + 1), space] as const] : [])));
   return { definitions: await definitionsOf(session, database), spaces };
 };
 

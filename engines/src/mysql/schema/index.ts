@@ -31,7 +31,8 @@ export const mysqlSchema = (dialect: Dialect): SchemaChanger => {
   const observe = <T>({ server, superuser }: SchemaTarget, work: (observer: Session) => Promise<T>): Promise<T> =>
     withSession(dialect, server, superuser, work, CATALOG);
   return {
-    split: (text) => splitScript(text, MYSQL_GRAMMAR),
+    // As the client program does, also within literals.
+    split: (text) => splitScript(text.replaceAll('\r\n', '\n'), MYSQL_GRAMMAR),
     fingerprint: (target) => observe(target, (observer) => fingerprintOf(observer, target.login.database)),
     stop: (target) => observe(target, (observer) => endHolder(observer, HOLDER)),
     async claim(target, options, work) {
@@ -48,13 +49,13 @@ export const mysqlSchema = (dialect: Dialect): SchemaChanger => {
         return isHeld;
       };
       try {
-        await query(`SET SESSION autocommit = 1, ${dialect.software === 'mariadb' ? 'max_statement_time' : 'max_execution_time'} = 0`);
+        await query(`SET NAMES utf8mb4, SESSION autocommit = 1, ${dialect.software === 'mariadb' ? 'max_statement_time' : 'max_execution_time'} = 0`);
         while (!(await tryLock())) {
           await observe(target, (observer) => endHolder(observer, `${HOLDER} AND COMMAND = 'Sleep'`));
           await delay(POLL_MS, undefined, { signal: options.signal });
         }
         const rollsBack = async (): Promise<boolean> => !(await observe(target, hasTablesWithoutTransactions));
-        const parts: SessionParts = { query, rollsBack, database: target.login.database, observe: (look) => observe(target, look) };
+        const parts: SessionParts = { query, rollsBack, socket: connection.stream, database: target.login.database, observe: (look) => observe(target, look) };
         return await work(new MysqlSchemaSession(parts, options));
       } finally {
         client.destroy();

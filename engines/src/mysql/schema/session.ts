@@ -1,6 +1,8 @@
 // The servers cannot tell later whether a transaction has committed. So changes of rows are noted only just before their COMMIT.
+import type { Socket } from 'node:net';
 import { OPAQUE_MARK, type SchemaSession, type SchemaSessionOptions, type ScriptStatement, type ScriptUnit, type StatementMeasure } from '@holdfast/domain';
 import type { QueryError, ResultSetHeader } from 'mysql2';
+import { withSmallAnswer } from '../../kit/script-answers.js';
 import { wordsOf } from '../../kit/sql-script.js';
 import type { Session } from '../session.js';
 import { effectsOf, tablesOf, type Tables } from './catalog.js';
@@ -14,11 +16,15 @@ const BLOCKS_WRITES = /\b(?:fulltext|spatial)\b|\block (?:= )?(?:shared|exclusiv
 export interface SessionParts {
   readonly query: (sql: string) => Promise<ResultSetHeader | undefined>;
   readonly observe: <T>(work: (observer: Session) => Promise<T>) => Promise<T>;
+  readonly socket: Socket;
   readonly database: string;
   readonly rollsBack: () => Promise<boolean>;
 }
 
 export class MysqlSchemaSession implements SchemaSession {
+  /** Until then, EXECUTE runs one statement, which a lock timeout undoes whole. */
+  private mayHavePreparedCall = false;
+
   constructor(
     private readonly parts: SessionParts,
     private readonly options: SchemaSessionOptions,
@@ -32,6 +38,8 @@ export class MysqlSchemaSession implements SchemaSession {
     const isTransaction = opening !== undefined || (!isSetting && TRANSACTIONAL.test(words));
     const isUndoable = isSetting || (all.every((each) => TRANSACTIONAL.test(each)) && (await rollsBack()));
     const isDefinition = !isTransaction && DEFINES.test(words);
+    this.mayHavePreparedCall ||= statements.some(({ text }) => /\bcall\b/i.test(text));
+    const isOnePrepared = !isTransaction && words.startsWith('execute ') && !this.mayHavePreparedCall;
     const measures: StatementMeasure[] = [];
     let { line } = statements[0];
     if (!isUndoable) await note(isDefinition ? '' : OPAQUE_MARK);
@@ -49,7 +57,9 @@ export class MysqlSchemaSession implements SchemaSession {
       if (sqlMessage === undefined) throw error;
       // This throws if the connection is lost.
       await query('ROLLBACK');
-      const effect = (isUndoable || isDefinition) && measures.length < statements.length ? (BLOCKED.includes(errno) ? 'blocked' : 'none') : 'unknown';
+      const isBlocked = BLOCKED.includes(errno);
+      const isUndone = (isUndoable || isDefinition || (isOnePrepared && isBlocked)) && measures.length < statements.length;
+      const effect = isUndone ? (isBlocked ? 'blocked' : 'none') : 'unknown';
       return { failure: { line, code: String(errno), message: sqlMessage, effect } };
     }
   }
@@ -59,8 +69,8 @@ export class MysqlSchemaSession implements SchemaSession {
   }
 
   /** The limits are set each time, since files change them. @param words only of a statement that may change definitions */
-  private async statement({ text }: ScriptStatement, words: string | undefined): Promise<StatementMeasure> {
-    const { query, observe, database } = this.parts;
+  private async statement({ line, text }: ScriptStatement, words: string | undefined): Promise<StatementMeasure> {
+    const { query, observe, database, socket } = this.parts;
     const { lockTimeoutMs, measures, signal } = this.options;
     const tables = (): Promise<Tables> => observe((observer) => tablesOf(observer, database));
     const before = measures && words !== undefined ? await tables() : undefined;
@@ -68,7 +78,7 @@ export class MysqlSchemaSession implements SchemaSession {
     signal.throwIfAborted();
     await query(`SET SESSION lock_wait_timeout = ${seconds}, innodb_lock_wait_timeout = ${seconds}, wait_timeout = ${measures ? 3600 : 60}`);
     const began = performance.now();
-    const { affectedRows = 0 } = { ...(await query(text)) };
+    const { affectedRows = 0 } = { ...(await withSmallAnswer(line, socket, () => query(text))) };
     const durationMs = Math.round(performance.now() - began);
     if (before === undefined || words === undefined) return { durationMs, locks: [], rewrites: [], ...(affectedRows > 0 && { changedRows: affectedRows }) };
     // A statement that works in place reports no rows.

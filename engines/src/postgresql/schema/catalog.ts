@@ -2,7 +2,7 @@
 import type { StatementMeasure, TableLock } from '@holdfast/domain';
 import { oneRow, type Session } from '../sql.js';
 
-const OF_USERS = `nspname !~ '^(pg_|information_schema$|_timescaledb_)'`;
+const OF_USERS = `nspname !~ '^(pg_|information_schema$|_timescaledb_|holdfast_rows_)'`;
 
 /** By name, since new objects get other OIDs on a copy. Partitions come and go by themselves. */
 const FINGERPRINT = `
@@ -60,14 +60,14 @@ export class TableWatch {
     }
   }
 
-  /** @param own the watched session, which alone sees what it has not committed */
-  async afterStatement(own: Session): Promise<Pick<StatementMeasure, 'locks' | 'rewrites'>> {
+  /** @param own the watched session, which alone sees what it has not committed. Absent if it has changed nothing. */
+  async afterStatement(own: Session | undefined): Promise<Pick<StatementMeasure, 'locks' | 'rewrites'>> {
     await this.sampleLocks();
     const locks = [...this.ranks].flatMap(([oid, rank]): TableLock[] => {
       const [table, [mode = '', blocks = 'nothing'] = []] = [this.tables.get(oid)?.name, MODES[rank]];
       return table === undefined ? [] : [{ table, mode, blocks }];
     });
-    const rewritten = (await own.query<Table>(TABLES)).filter(({ oid, file }) => (this.tables.get(oid)?.file ?? file) !== file);
+    const rewritten = ((await own?.query<Table>(TABLES)) ?? []).filter(({ oid, file }) => (this.tables.get(oid)?.file ?? file) !== file);
     for (const table of rewritten) this.tables.set(table.oid, table);
     return { locks, rewrites: rewritten.map(({ name }) => name) };
   }

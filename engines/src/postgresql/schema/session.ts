@@ -1,4 +1,5 @@
 // Each unit runs in a transaction whose id is noted first, so the server can later tell whether it has committed.
+import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import {
@@ -10,6 +11,7 @@ import {
   type StatementFailure,
   type StatementMeasure,
 } from '@holdfast/domain';
+import { shortMessage, withSmallAnswer } from '../../kit/script-answers.js';
 import { wordsOf } from '../../kit/sql-script.js';
 import { changedRowsOf, streamRows } from '../administration/console.js';
 import { oneRow, type Session } from '../sql.js';
@@ -21,6 +23,8 @@ const NEEDS_NO_TRANSACTION = '25001';
 const COMMITS_BY_ITSELF = '2D000';
 /** A lock timeout, a deadlock. */
 const BLOCKED = ['55P03', '40P01'];
+/** They also change no data. */
+const TAKES_NO_SNAPSHOT = /^(?:set|reset|lock|show|savepoint) /;
 const SAMPLE_MS = 20;
 /** What is recorded as done must outlive a crash. */
 const DURABLE = `select pg_catalog.set_config('synchronous_commit', 'on', false) where pg_catalog.current_setting('synchronous_commit') in ('off', 'local')`;
@@ -28,6 +32,10 @@ const DURABLE = `select pg_catalog.set_config('synchronous_commit', 'on', false)
 type Outcome = Awaited<ReturnType<SchemaSession['run']>>;
 export type OwnSession = Session & { readonly client: pg.Client };
 type Way = 'transaction' | 'alone' | 'concurrently';
+
+const notOfTheFile = (error: unknown): never => {
+  throw error instanceof pg.DatabaseError ? new Error(`The transaction could not be marked: ${error.message}`) : error;
+};
 
 export class PostgresqlSchemaSession implements SchemaSession {
   constructor(
@@ -40,15 +48,17 @@ export class PostgresqlSchemaSession implements SchemaSession {
   async run(unit: ScriptUnit, note: (mark: string) => Promise<void>): Promise<Outcome> {
     const [{ text }] = unit.statements;
     await this.own.query(unit.opening ?? 'begin');
-    const { id } = await oneRow<{ id: string }>(this.own, 'select pg_catalog.pg_current_xact_id()::text as id');
-    await note(await this.observe((observer) => markOf(observer, id)));
-    const outcome = await this.statements(unit, 'transaction');
+    const outcome = await this.statements(unit, 'transaction', async () => {
+      const { id } = await oneRow<{ id: string }>(this.own, 'select pg_catalog.pg_current_xact_id()::text as id');
+      await note(await this.observe((observer) => markOf(observer, id)));
+    });
     if (!('failure' in outcome)) return outcome;
     const { code } = outcome.failure;
     if (unit.opening !== undefined || ![NEEDS_NO_TRANSACTION, COMMITS_BY_ITSELF].includes(code)) return outcome;
-    const isConcurrent = /\bconcurrently\b/.test(wordsOf(text, POSTGRESQL_GRAMMAR));
+    const words = wordsOf(text, POSTGRESQL_GRAMMAR);
+    const isConcurrent = /\bconcurrently\b/.test(words);
     await note(code === COMMITS_BY_ITSELF ? OPAQUE_MARK : '');
-    const alone = await this.statements(unit, isConcurrent ? 'concurrently' : 'alone');
+    const alone = await this.statements(unit, isConcurrent && !words.startsWith('alter ') ? 'concurrently' : 'alone');
     return 'failure' in alone && (isConcurrent || code === COMMITS_BY_ITSELF) ? { failure: { ...alone.failure, effect: 'unknown' } } : alone;
   }
 
@@ -56,19 +66,22 @@ export class PostgresqlSchemaSession implements SchemaSession {
     return this.observe((observer) => outcomeOf(observer, mark));
   }
 
-  private statements(unit: ScriptUnit, way: Way): Promise<Outcome> {
-    if (this.options.measures !== true) return this.watched(unit, way);
-    return this.observe(async (observer) => this.watched(unit, way, await TableWatch.begin(observer, this.pid)));
+  private statements(unit: ScriptUnit, way: Way, mark?: () => Promise<void>): Promise<Outcome> {
+    if (this.options.measures !== true) return this.watched(unit, way, mark);
+    return this.observe(async (observer) => this.watched(unit, way, mark, await TableWatch.begin(observer, this.pid)));
   }
 
-  private async watched({ statements }: ScriptUnit, way: Way, watch?: TableWatch): Promise<Outcome> {
+  /** @param mark takes the transaction's snapshot, so it must not come before the file's locks */
+  private async watched({ statements }: ScriptUnit, way: Way, mark?: () => Promise<void>, watch?: TableWatch): Promise<Outcome> {
     const measures: StatementMeasure[] = [];
     let { line } = statements[0];
     try {
       if (way !== 'transaction') await this.own.query(DURABLE);
-      for (const statement of statements) {
+      const firstQuery = statements.findIndex(({ text }) => !TAKES_NO_SNAPSHOT.test(wordsOf(text, POSTGRESQL_GRAMMAR)));
+      for (const [at, statement] of statements.entries()) {
         ({ line } = statement);
-        measures.push(await this.statement(statement, way, watch));
+        if (at === firstQuery) await mark?.().catch(notOfTheFile);
+        measures.push(await this.statement(statement, way, watch, firstQuery !== -1 && at >= firstQuery));
       }
       if (way === 'transaction') await this.own.query(`${DURABLE}; commit`);
       return { measures };
@@ -78,20 +91,22 @@ export class PostgresqlSchemaSession implements SchemaSession {
       await this.own.query('rollback');
       const { code = '', message, detail, hint } = error;
       const effect: StatementFailure['effect'] = BLOCKED.includes(code) ? 'blocked' : 'none';
-      return { failure: { line, code, message: [message, detail, hint].filter(Boolean).join('\n'), effect } };
+      return { failure: { line, code, message: shortMessage([message, detail, hint].filter(Boolean).join('\n')), effect } };
     }
   }
 
   /**
-   * The limits are set each time, since files switch them off. CONCURRENTLY blocks no client while it waits, and leaves an invalid index if it is
-   * interrupted. A transaction ends with its worker, to free its locks.
+   * The limits are set each time, since files switch them off. An index that is built CONCURRENTLY blocks no client while it waits, and is left invalid if
+   * that is interrupted. A transaction ends with its worker, to free its locks.
    */
-  private async statement({ text }: ScriptStatement, way: Way, watch?: TableWatch): Promise<StatementMeasure> {
+  private async statement({ line, text }: ScriptStatement, way: Way, watch: TableWatch | undefined, hasSnapshot: boolean): Promise<StatementMeasure> {
     this.options.signal.throwIfAborted();
     await this.own.query(`set lock_timeout = ${way === 'concurrently' ? 0 : this.options.lockTimeoutMs}; set idle_in_transaction_session_timeout = '60s';
       set client_connection_check_interval = ${way === 'transaction' ? 1000 : 0}`);
     const began = performance.now();
-    const running = streamRows(this.own.client, text, () => undefined).then((result) => ({ result, durationMs: Math.round(performance.now() - began) }));
+    const { stream } = (this.own.client as unknown as { readonly connection: { readonly stream: Socket } }).connection;
+    const answered = withSmallAnswer(line, stream, () => streamRows(this.own.client, text, () => undefined));
+    const running = answered.then((result) => ({ result, durationMs: Math.round(performance.now() - began) }));
     // Outside a transaction, no lock is left when the statement has ended.
     if (watch !== undefined && way !== 'transaction') {
       const ended = Promise.allSettled([running]);
@@ -99,7 +114,7 @@ export class PostgresqlSchemaSession implements SchemaSession {
       while ((await Promise.race([ended, delay(SAMPLE_MS)])) === undefined);
     }
     const { result, durationMs } = await running;
-    const seen = (await watch?.afterStatement(this.own)) ?? { locks: [], rewrites: [] };
+    const seen = (await watch?.afterStatement(hasSnapshot ? this.own : undefined)) ?? { locks: [], rewrites: [] };
     return { durationMs, ...seen, ...(result.command === 'TRUNCATE' && { rewrites: [] }), ...changedRowsOf(result) };
   }
 }

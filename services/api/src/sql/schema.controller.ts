@@ -11,7 +11,7 @@ import {
 import { Controller, Get, Inject, Param } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import { z } from 'zod';
-import { allows, SEE_QUERY_TEXTS } from '../access/permissions.js';
+import { allows, SEE_ADMINISTRATOR, SEE_QUERY_TEXTS, type Rights } from '../access/permissions.js';
 import { SECRETS } from '../api-dependencies.js';
 import { ClusterLocator } from '../clusters/cluster-locator.js';
 import { Answers, Context, type RequestContext } from '../http/requests.js';
@@ -21,12 +21,14 @@ import { Problem } from '../problems/problem.js';
 const statementView = z.object({
   line: z.int(),
   summary: z.string().meta({ description: 'Its beginning, without literals.' }),
-  text: guarded,
+  text: guarded.meta({ description: `Only with \`${SEE_QUERY_TEXTS}\`. Without \`${SEE_ADMINISTRATOR}\`, it ends where a password could begin.` }),
   state: z.enum(['pending', 'in-doubt', 'applied']).meta({ description: 'On the cluster. `in-doubt`: it is running, or was interrupted.' }),
   durationMs: z.number().meta({ description: 'On the copy.' }),
   locks: z.array(z.object({ table: z.string(), mode: z.string(), blocks: z.enum(LOCK_EFFECTS) })).readonly(),
   rewrites: z.array(z.string()).readonly(),
   changedRows: z.number().optional(),
+  locksRows: z.literal(true).optional().meta({ description: 'Other writers wait for the changed rows until its transaction ends.' }),
+  discardsData: z.literal(true).optional(),
 });
 
 const reportView = z
@@ -61,7 +63,7 @@ export class SchemaController {
       throw new Problem(404, 'no-rehearsal', `No schema change of ${name} was rehearsed. Run ./holdfast schema rehearse ${name} --sql-file FILE`);
     }
     const isBegun = applying?.rehearsal.id === rehearsed.rehearsal.id;
-    return viewReport(isBegun ? applying : rehearsed, schemaChanges, allows(context.token, SEE_QUERY_TEXTS));
+    return viewReport(isBegun ? applying : rehearsed, schemaChanges, context.token);
   }
 
   private async find(clusterId: string, which: 'rehearsed' | 'applying'): Promise<SchemaReport | undefined> {
@@ -74,14 +76,16 @@ export class SchemaController {
   }
 }
 
-const viewReport = ({ rehearsal, at, units, failureMessage, queries }: SchemaReport, changes: SchemaChanges, showsTexts: boolean): ReportView => {
+const viewReport = ({ rehearsal, at, units, failureMessage, queries }: SchemaReport, changes: SchemaChanges, rights: Rights): ReportView => {
   const { id, sha256, user, database, failure } = rehearsal;
-  const shown = (text?: string): string | undefined => (text !== undefined && showsTexts ? presentQuery(text) : undefined);
+  const shown = (text?: string): string | undefined => (text !== undefined && allows(rights, SEE_QUERY_TEXTS) ? presentQuery(text) : undefined);
+  // Whoever approves must be able to read all of it.
+  const isWhole = [SEE_QUERY_TEXTS, SEE_ADMINISTRATOR].every((permission) => allows(rights, permission));
   const [isApplied, { turn, done, mark }] = [changes.appliedId === id, progressOf(changes, rehearsal)];
   const texts = units.flatMap(({ statements }) => statements.map(({ text }) => text));
   const statements = rehearsal.statements.map(({ unit, ...statement }, index) => {
     const state = isApplied || unit < done ? 'applied' : unit === done && mark !== undefined ? 'in-doubt' : 'pending';
-    return { ...statement, text: shown(texts[index]), state } as const;
+    return { ...statement, text: isWhole ? texts[index] : shown(texts[index]), state } as const;
   });
   return {
     ...{ id, at, sha256, user, database, statements, queries: viewQueries(queries, shown) },

@@ -1,6 +1,6 @@
 // Parsers of options: see docs/reference/input.md. Each throws InvalidArgumentError, which commander prints with the option's name.
 import { readFileSync } from 'node:fs';
-import { inLocalZone, readDuration, readNumber, readSize, readTextFile, readTime, secretOf, SECOND_MS, type Reading } from '@holdfast/domain/grammar';
+import { encodingOf, inLocalZone, readDuration, readNumber, readSize, readTextFile, readTime, secretOf, SECOND_MS, type Reading } from '@holdfast/domain/grammar';
 import { InvalidArgumentError } from 'commander';
 
 const valueOf = <T>(reading: Reading<T>): T => {
@@ -29,6 +29,13 @@ export const numberOf = (text: string): number => valueOf(readNumber(text));
 
 /** The text of a user's file; `-` is standard input. The error does not repeat the name, which may be a secret that was passed by mistake. */
 export const textIn = (file: string): string => valueOf(readTextFile(bytesIn(file)));
+
+/** As `textIn`, with the file's line ends and byte order mark: they can be data, and count for its digest. */
+export const exactTextIn = (file: string): string => {
+  const bytes = bytesIn(file);
+  valueOf(readTextFile(bytes));
+  return new TextDecoder(encodingOf(bytes), { ignoreBOM: true }).decode(bytes);
+};
 
 /** Secrets are read from files, since arguments can be seen in the list of processes. */
 export const secretIn = (file: string): string => secretOf(textIn(file));

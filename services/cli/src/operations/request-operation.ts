@@ -1,7 +1,7 @@
 import { cleanName, mayHoldPassword } from '@holdfast/domain/grammar';
 import { isAboutNode, nameToConfirm, OPERATIONS, restrictAccess, type Field, type Operation } from '@holdfast/workflows/operations';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { millisecondsOf, numberOf, pastTime, secretIn, textIn } from '../client/arguments.js';
+import { millisecondsOf, numberOf, pastTime, secretIn, exactTextIn } from '../client/arguments.js';
 import { HoldfastApi, type AcceptedOperation, type PlanAnswer } from '../client/holdfast-api.js';
 import { operationOptions, requestOperation, type OperationOptions } from '../client/operation-command.js';
 import type { CliContext } from '../context.js';
@@ -80,7 +80,7 @@ const kebabCase = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) =
 const optionOf = (name: string, field: Field): Option => {
   if (field.type === 'secret') {
     const file = new Option(`--${kebabCase(name)}-file <file>`, `${field.description} From a file; - is standard input`);
-    return field.exact ? file.argParser(textIn).makeOptionMandatory() : file.argParser(secretIn);
+    return field.exact ? file.argParser(exactTextIn).makeOptionMandatory() : file.argParser(secretIn);
   }
   const argument = field.type === 'flag' ? '' : ` <${field.type === 'number' || field.type === 'duration' ? field.type : kebabCase(name)}>`;
   const option = new Option(field.option ?? `--${kebabCase(field.type === 'duration' ? name.replace(/Ms$/, '') : name)}${argument}`, field.description.replaceAll('`', '').replace(/\.$/, ''));

@@ -3,6 +3,8 @@ import {
   counted,
   durationText,
   effectsInWords,
+  longestBlockingMs,
+  NOTICEABLE_BLOCKING_MS,
   type AffectedQuery,
   type ClusterShape,
   type RehearsedStatement,
@@ -22,15 +24,12 @@ export interface SchemaChangeInput extends SchemaRun {
   readonly abandons?: true;
 }
 
-const NOTICEABLE_MS = 1_000;
-const DISCARDS_DATA = /^(?:truncate|drop (?:table|schema))\b|^alter table\b.*\bdrop (?!constraint|default|not null|index|key|foreign|check|primary)/i;
-
 export const evidenceOf = (cluster: ClusterShape, input: SchemaChangeInput, statements: readonly RehearsedStatement[]): Warning[] => {
   const { rehearsal, done, again, abandons, inDoubt, lockTimeoutMs, retryForMs } = input;
   const { id, at, sha256, queriesCompared, affectedQueries } = rehearsal;
   const unaffected = queriesCompared - affectedQueries.length;
   return [
-    `The file with the SHA-256 ${sha256} was rehearsed at ${at}, by ${id}.`,
+    `The file with the SHA-256 ${sha256} was rehearsed at ${at}, by ${id}. To read it: ./holdfast schema show ${cluster.name}`,
     ...(abandons ? [asDanger('An earlier file has stopped half way. The rest of it will not run.')] : []),
     ...(again ? [asDanger('This file has already run on the cluster, wholly or in part. Its statements would run again.')] : []),
     ...(done > 0
@@ -41,17 +40,18 @@ export const evidenceOf = (cluster: ClusterShape, input: SchemaChangeInput, stat
     ...affectedQueries.map(querySentence),
     queriesCompared === 0
       ? 'No query plans were compared: the cluster has no statistics of its queries.'
-      : `${unaffected} of ${queriesCompared} expensive queries keep their plans. For their texts: ./holdfast schema show ${cluster.name}`,
-    `Clients of a table wait up to ${durationText(lockTimeoutMs)} more while a statement waits for its lock. It is tried for ${durationText(retryForMs)}.`,
+      : `${unaffected} of ${queriesCompared} expensive queries keep their plans.`,
+    `Clients of a table wait up to ${durationText(lockTimeoutMs)} more while a statement waits for its lock. It is tried for ${durationText(retryForMs)}, ` +
+      'unless it calls a procedure, assigns a variable, or has already blocked clients for over a second.',
     ...(cluster.changeCapture === undefined ? [] : ['Change data capture is on. Check that its consumers accept the new schema.']),
   ];
 };
 
 const statementSentence = (statement: RehearsedStatement): Warning => {
-  const { line, summary, durationMs, locks } = statement;
-  const blocksLong = durationMs >= NOTICEABLE_MS && locks.some(({ blocks }) => blocks.endsWith('writes'));
+  const { line, summary, durationMs, discardsData = false } = statement;
+  const blocksLong = longestBlockingMs([statement]) >= NOTICEABLE_BLOCKING_MS;
   const effects = [`took ${durationText(Math.max(1, durationMs))}`, ...effectsInWords(statement)];
-  return dangerIf(blocksLong || DISCARDS_DATA.test(summary), `Line ${line}, ${summary}: ${effects.join('; ')}.`);
+  return dangerIf(blocksLong || discardsData, `Line ${line}, ${summary}: ${effects.join('; ')}.`);
 };
 
 const querySentence = ({ calls, before, after }: AffectedQuery): Warning => {

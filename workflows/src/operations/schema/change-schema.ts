@@ -83,15 +83,15 @@ const resolve = (asked: InputOf<typeof INPUT>, cluster: ExistingCluster): Resolv
   if (lockTimeoutMs < LOCK_TIMEOUT_MS.min || lockTimeoutMs > LOCK_TIMEOUT_MS.max) return outOfRange('lockTimeoutMs', 'The lock timeout must be 10ms to 10m.');
   if (retryForMs > RETRY_MS.max) return outOfRange('retryForMs', 'A statement can be tried again for at most 1h.');
   const rehearse = `./holdfast schema rehearse ${name} --sql-file FILE`;
-  if (rehearsal === undefined) return { refusal: conflict('no-rehearsal', `No rehearsed file of ${name} waits to be applied. Run ${rehearse}`) };
+  if (rehearsal === undefined) return { refusal: conflict('no-rehearsal', `No rehearsed file of ${name} waits to be applied. Run ${rehearse}.`) };
   if ((rehearsalId ?? rehearsal.id) !== rehearsal.id) {
-    return { refusal: conflict('rehearsal-replaced', `The newest rehearsal of ${name} is ${rehearsal.id}. See ./holdfast schema show ${name}`) };
+    return { refusal: conflict('rehearsal-replaced', `The newest rehearsal of ${name} is ${rehearsal.id}. See ./holdfast schema show ${name}.`) };
   }
   if (rehearsal.failure !== undefined) {
-    return { refusal: conflict('rehearsal-failed', `Line ${rehearsal.failure.line} of the file failed in the rehearsal. Correct it, and run ${rehearse}`) };
+    return { refusal: conflict('rehearsal-failed', `Line ${rehearsal.failure.line} of the file failed in the rehearsal. Correct it, and run ${rehearse}.`) };
   }
   if ((cluster.swaps?.at(-1)?.at ?? '') > rehearsal.at) {
-    return { refusal: conflict('rehearsal-outdated', `A restore or an upgrade has replaced the data of ${name} since the rehearsal. Run ${rehearse}`) };
+    return { refusal: conflict('rehearsal-outdated', `A restore or an upgrade has replaced the data of ${name} since the rehearsal. Run ${rehearse}.`) };
   }
   const { done, turn, mark } = progressOf(changes, rehearsal);
   if (outcome !== undefined && mark === undefined) return { refusal: conflict('nothing-in-doubt', 'No statement is in doubt. Leave out --in-doubt.') };
