@@ -46,7 +46,7 @@ export class SchemaRehearsalOnCopy implements SchemaRehearsalActivities {
   async beginSchemaRehearsal(context: StepContext, { sourceId, user }: SchemaTrial): Promise<Told> {
     await this.#readFile(context);
     if (!isOwnUser(user)) await storedPassword(this.clusters, sourceId, user);
-    return keepExpensiveQueries(this.clusters, context, await findSource(this.clusters.ledger.store, sourceId));
+    return keepExpensiveQueries(this.clusters, context, await findSource(this.clusters.ledger.store, sourceId), 'without-catalog');
   }
 
   async trySchemaChange(context: StepContext, trial: SchemaTrial): Promise<void> {
@@ -68,9 +68,11 @@ export class SchemaRehearsalOnCopy implements SchemaRehearsalActivities {
     const { units, sha256 } = await this.#readFile(context);
     const { statements, fingerprints, failure } = JSON.parse(await secrets.get(trialReference(context))) as Trial;
     const compared = failure === undefined ? await comparedQueries(this.clusters, context) : [];
-    const affectedQueries = compared.flatMap(({ verdict, calls, former, after }): AffectedQuery[] =>
-      verdict === 'changed' || verdict === 'invalid' ? [{ calls, before: planInShort(former), ...(after && { after: planInShort(after) }) }] : [],
-    );
+    const affectedQueries = compared.flatMap(({ verdict, calls, former, after }): AffectedQuery[] => {
+      const from = after === undefined ? 0 : Math.max(0, former.findIndex((line, at) => line !== after[at]) - 1);
+      const affected = { calls, before: planInShort(former.slice(from)), ...(after && { after: planInShort(after.slice(from)) }) };
+      return verdict === 'changed' || verdict === 'invalid' ? [affected] : [];
+    });
     const queriesCompared = compared.filter(({ verdict }) => verdict !== 'unknown').length;
     const failed = failure && { failure: { line: failure.line, code: failure.code } };
     const rehearsal = { id: context.operationId, sha256, user, database, statements, queriesCompared, affectedQueries, ...failed };

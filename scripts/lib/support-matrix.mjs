@@ -56,6 +56,7 @@ const CHANGES = [
   ['rehearsal on `local`: PostgreSQL', ...shownBy('journey/postgresql')],
   ['rehearsal on `local`: sharded Valkey', ...shownBy('e2e/rehearsal valkey-sharded')],
   ['schema change: PostgreSQL, MySQL, MariaDB', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/ssh', 'journey/cloud')],
+  ['forecasts of `what-if`: one primary', ...shownBy('journey/postgresql', 'journey/ssh')],
   ['other rehearsals', '**preview**', '`contract/statement-planner`, `journey/mysql`, `journey/valkey`, `journey/galera`, `journey/shards`'],
   ['drills: PostgreSQL, MySQL, Valkey', ...shownBy('journey/postgresql', 'journey/mysql', 'journey/valkey')],
 ];

@@ -84,6 +84,7 @@ afterAll(async () => {
 
 it('refuses a command of the client, and has nothing to apply', async () => {
   expect(await rehearse('select 1;\n\\i other.sql')).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('Line 2 of the file is a command') });
+  expect((await stack.api.get('/clusters')).body['items']).toMatchObject([{ name: 'shop' }]);
   expect((await stack.cli('schema', 'apply', 'shop', '--confirm', 'shop')).stderr).toContain('No rehearsed file');
 });
 

@@ -15,5 +15,5 @@ export const effectsInWords = ({ locks, rewrites, changedRows, locksRows, discar
   ...locks.filter(({ blocks }) => blocks !== 'nothing' || !locksRows).map(({ table, mode, blocks }) => `${mode} on ${table} (${EFFECTS[blocks]})`),
   ...rewrites.map((table) => `rewrites ${table}`),
   ...(changedRows === undefined ? [] : [`${locksRows ? 'locks and changes' : 'changes'} ${changedRows} ${changedRows === 1 ? 'row' : 'rows'}`]),
-  ...(discardsData ? ['discards data'] : []),
+  ...(discardsData ? ['discards or overwrites data'] : []),
 ];

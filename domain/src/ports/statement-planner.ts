@@ -18,7 +18,7 @@ export type StatementPlan = { readonly lines: readonly string[] } | { readonly e
 /** Shows how a server would run the statements of another. */
 export interface StatementPlanner {
   /** Only reads. By total time, and only those that can have a plan. Undefined if the server keeps no statistics of statements. */
-  expensive(node: EngineNode, credentials: EngineCredentials, limit: number): Promise<readonly ExpensiveStatement[] | undefined>;
+  expensive(node: EngineNode, credentials: EngineCredentials, limit: number, scope?: 'without-catalog'): Promise<readonly ExpensiveStatement[] | undefined>;
   /** Does not execute the statement. Only for a copy: it may create a user for a moment. */
   explain(node: EngineNode, credentials: EngineCredentials, statement: ExpensiveStatement): Promise<StatementPlan>;
 }

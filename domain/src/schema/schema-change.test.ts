@@ -38,11 +38,12 @@ it('adds up how long a transaction blocks writers, and has words for statements'
 it('counts the locks of rows until their transaction ends', () => {
   const update = { ...REHEARSED.statements[1], locksRows: true, discardsData: true } as const;
   expect(longestBlockingMs([update, REHEARSED.statements[1]])).toBe(40);
-  expect(effectsInWords(update)).toEqual(['locks and changes 5 rows', 'discards data']);
+  expect(effectsInWords(update)).toEqual(['locks and changes 5 rows', 'discards or overwrites data']);
 });
 
 it.each<[string, number | undefined, string[]]>([
-  ['update a set b = ?', 5, ['locksRows']],
+  ['update a set b = ? where c', 5, ['locksRows']],
+  ['update a set b = ?', 5, ['locksRows', 'discardsData']],
   ['insert into a values (?)', 5, []],
   ['DELETE FROM a', 5, ['locksRows', 'discardsData']],
   [`alter table a ${'add b int, '.repeat(20)}drop column c`, undefined, ['discardsData']],

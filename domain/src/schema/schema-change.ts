@@ -121,5 +121,5 @@ const DISCARDS_DATA =
 /** @param words the whole statement, without literals */
 export const dangersOf = (words: string, { changedRows = 0 }: StatementMeasure): Pick<RehearsedStatement, 'locksRows' | 'discardsData'> => ({
   ...(changedRows > 0 && /\b(?:update|delete|merge|replace)\b/i.test(words) && { locksRows: true }),
-  ...(DISCARDS_DATA.test(words) && !DEFINES_CODE.test(words) && { discardsData: true }),
+  ...((DISCARDS_DATA.test(words) || /^update (?!.* where )/i.test(words)) && !DEFINES_CODE.test(words) && { discardsData: true }),
 });

@@ -89,6 +89,10 @@ const hasCondition = (readings: readonly NodeReading[], { id }: Pick<ClusterNode
 /** Also one that is unreachable already. */
 export const isLost = ({ readings }: Aftermath, node: Pick<ClusterNode, 'id'>): boolean => hasCondition(readings, node, 'unreachable');
 
+/** Those that a failover asks for the last commit. */
+export const askedReplicas = ({ nodes }: ExistingCluster): ClusterNode[] =>
+  nodes.filter(({ role, status, returning }) => role === 'replica' && (status === 'active' || returning));
+
 /** The nodes that serve now. */
 export const servingNodes = ({ cluster, before }: Aftermath): ClusterNode[] =>
   cluster.nodes.filter((node) => node.status === 'active' && hasCondition(before, node, 'healthy'));
@@ -96,9 +100,12 @@ export const servingNodes = ({ cluster, before }: Aftermath): ClusterNode[] =>
 /** The nodes that serve now, and outlive the loss. */
 export const survivors = (aftermath: Aftermath): ClusterNode[] => servingNodes(aftermath).filter((node) => !isLost(aftermath, node));
 
+export const USE_SERVERS = 'Run the cluster on servers of its own. See: ./holdfast hosts add --help';
+
 /** How to get a further copy: from a node that is faulty now, or from a new one. */
 export const adviceForCopies = (aftermath: Aftermath): string => {
-  const { name, nodes } = aftermath.cluster;
+  const { name, nodes, provider } = aftermath.cluster;
+  if (traitsOfProvider(provider).isOnWorkerHost && aftermath.holdfast === 'stops' && survivors(aftermath).length === 0) return USE_SERVERS;
   return servingNodes(aftermath).length < nodes.length
     ? `Some nodes do not serve now. See: ./holdfast clusters show ${name}`
     : `Add a node that would not fail with these: ./holdfast nodes add ${name}`;

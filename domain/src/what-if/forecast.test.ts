@@ -72,6 +72,8 @@ describe('a cluster with one primary', () => {
     ['the last replica that is not excluded', withNodes(SOUND, { quorum: 'excluded' }, 3), [2], {}, /^pause 5000 .*admits/],
     ['both grantors', ASYNC, [2, 3], {}, /^pause 4500 .*grants its leases/],
     ['a faulty node', ASYNC, [2], { readings: [faulty(2, 'not-serving'), faulty(3, 'unknown')] }, /^continue/],
+    ['a primary, while the former one is fenced', withNodes(SOUND, { status: 'fenced' }, 3), [1], { readings: [faulty(3, 'unreachable')] }, / nothing /],
+    ['its computer', { ...SOUND, provider: 'local' }, [1, 2, 3], { holdfast: 'stops' }, /^stop - everything .*hosts add/],
     ['all nodes', SOUND, [1, 2, 3], {}, /^stop - everything person/],
     ['all nodes, with a backup', SOUND, [1, 2, 3], { backups: having(backup(1)) }, new RegExp(`^stop - since-backup .*as of ${time(1).slice(0, 10)}`)],
     ['a stopped node', { ...deployed({ nodes: 1, mode: 'single' }), status: 'stopped' }, [1], {}, /^none - everything nobody: It is stopped/],
@@ -88,7 +90,7 @@ describe('an endpoint', () => {
     ['its own machine', OWN_MACHINE, [4], {}, /^stop - nothing person: .*new address/],
     ['its own machine and Holdfast', OWN_MACHINE, [4], { holdfast: 'stops' }, /^stop .*No worker/],
     ['a holder that a live upgrade has set aside', SWITCHED, [4], {}, /^pause 4500 nothing nobody: former holds/],
-    ['its own process', { ...OWN_MACHINE, provider: 'local' }, [4], {}, /^stop .*replace-endpoint/],
+    ['its own process', { ...OWN_MACHINE, provider: 'local' }, [4], {}, /^stop .*replace-endpoint.*hosts add/],
     ['its own container', { ...OWN_MACHINE, provider: 'docker' }, [4], {}, /^pause 60000 /],
     ['its own container during maintenance', { ...OWN_MACHINE, provider: 'docker', maintenance: RESTING }, [4], {}, /^stop .*maintenance/],
   ])('that loses %s', check);

@@ -5,7 +5,7 @@ import type { ClusterNode } from '../cluster/cluster.shape.js';
 import { confirmsCommits } from '../cluster/sync-policy.js';
 import { byTopology } from '../cluster/topology.js';
 import { hasServed } from '../health/node-health.js';
-import { isLost, servingNodes, survivors, type Aftermath } from './aftermath.js';
+import { askedReplicas, isLost, servingNodes, survivors, type Aftermath } from './aftermath.js';
 import { keepsCopies } from './majorities.js';
 
 /** The least first. `backups`: the data is safe, but no backup of it is left. */
@@ -60,7 +60,7 @@ const ofPrimaries: NodeRule = (aftermath) => {
   if (lost.some(({ shard }) => !sound.some((node) => node.shard === shard))) return recent('The remaining replicas lack the writes that they have missed.');
   const { syncCommitSurvivesFailover, localTables } = spec.traits;
   const emptied = localTables === undefined ? '' : `All rows of ${localTables} are lost.`;
-  const mayHaveLast = cluster.nodes.some((node) => node.role === 'replica' && node.quorum !== 'excluded' && isLost(aftermath, node));
+  const mayHaveLast = askedReplicas(cluster).some((node) => node.quorum !== 'excluded' && isLost(aftermath, node));
   if (confirmsCommits(cluster) && syncCommitSurvivesFailover && cluster.hasSoleCopy !== true && !mayHaveLast) return { ...NOTHING, detail: emptied };
   return recent(`Writes that no remaining replica has received are lost. ${emptied}`.trim());
 };

@@ -3,7 +3,7 @@ import { traitsOfProvider } from '../catalogue/providers.js';
 import { holderOf } from '../cluster/endpoint-roles.js';
 import { maintenanceOf } from '../cluster/settings.decide.js';
 import { lostEndpoint } from '../health/endpoint-health.js';
-import { byHoldfast, CONTINUES, isLost, stops, withoutHoldfast, type Aftermath, type WritesForecast } from './aftermath.js';
+import { byHoldfast, CONTINUES, isLost, stops, USE_SERVERS, withoutHoldfast, type Aftermath, type WritesForecast } from './aftermath.js';
 
 /** See docs/reference/benchmarks.md. */
 const MOVE_MS = 4_500;
@@ -40,7 +40,7 @@ const withoutOwnMachine = (aftermath: Aftermath): WritesForecast => {
   if (holdfast === 'stops') return withoutHoldfast(cause);
   if (isOnLoopback || maintenanceOf(cluster, cluster.id, now) !== undefined) {
     const when = isOnLoopback ? 'On this provider' : 'During maintenance';
-    return stops(`${cause} ${when}, only this replaces it: ./holdfast clusters replace-endpoint ${cluster.name}`, ADVICE);
+    return stops(`${cause} ${when}, only this replaces it: ./holdfast clusters replace-endpoint ${cluster.name}`, isOnLoopback ? USE_SERVERS : ADVICE);
   }
   if (isOnWorkerHost) {
     return byHoldfast(aftermath, { writes: 'pause', pauseMs: REPLACEMENT_MS, detail: `${cause} Holdfast replaces it.` }, cause);

@@ -8,7 +8,7 @@ import { lostBeforePrimary } from '../health/endpoint-health.js';
 import type { NodeReading } from '../health/node-reading.js';
 import { SLOW_ANSWER_MS, whyNoSuccessor } from '../health/succession.js';
 import { waitsForAdmission } from '../health/sync-quorum.js';
-import { adviceForCopies, byHoldfast, CONTINUES, isLost, stops, survivors, type Aftermath, type WritesForecast } from './aftermath.js';
+import { adviceForCopies, askedReplicas, byHoldfast, CONTINUES, isLost, stops, survivors, type Aftermath, type WritesForecast } from './aftermath.js';
 
 /** Until the last lease has ended, as a failover waits for it. */
 const LEASE_END_MS = 2_600;
@@ -56,7 +56,7 @@ const takeoverMsOf = ({ spec, cluster }: Aftermath): number => {
 /** What the failover's own check would say, once the watcher has started it. */
 const refusalOfFailover = (aftermath: Aftermath, primary: ClusterNode): string | undefined => {
   const { cluster } = aftermath;
-  const asked = cluster.nodes.filter(({ role, status, returning }) => role === 'replica' && (status === 'active' || returning));
+  const asked = askedReplicas(cluster);
   const silent = asked.filter((node) => isLost(aftermath, node));
   const fit = asked.length - silent.length;
   return whyNoSuccessor(cluster, primary, { answering: fit, fit, silent }, false)?.detail;

@@ -10,7 +10,9 @@ const EXPLAIN_SECONDS = 20;
 
 /** Holdfast's own sessions have no default database. */
 const EXPENSIVE = `SELECT * FROM performance_schema.events_statements_summary_by_digest
-  WHERE SCHEMA_NAME IS NOT NULL AND DIGEST_TEXT REGEXP '^[( ]*(SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH) ' ORDER BY SUM_TIMER_WAIT DESC LIMIT ?`;
+  WHERE SCHEMA_NAME IS NOT NULL AND DIGEST_TEXT REGEXP '^[( ]*(SELECT|INSERT|REPLACE|UPDATE|DELETE|WITH) ' AND DIGEST_TEXT NOT REGEXP ?
+  ORDER BY SUM_TIMER_WAIT DESC LIMIT ?`;
+const OF_CATALOG = '(information|performance)_schema|^SELECT @@';
 
 const statementOf = (row: Row): ExpensiveStatement => {
   const sample = row['QUERY_SAMPLE_TEXT'];
@@ -65,10 +67,10 @@ const findRunAsCaller = async (session: Session, { text, sample = text }: Expens
 };
 
 export const mysqlPlanner = (dialect: Dialect): StatementPlanner => ({
-  expensive: (node, { superuser }, limit) => {
+  expensive: (node, { superuser }, limit, scope) => {
     const read = async (session: Session): Promise<ExpensiveStatement[] | undefined> => {
       const [row] = await session.query('SELECT @@global.performance_schema AS is_on');
-      return row?.['is_on'] === '1' ? (await session.query(EXPENSIVE, [limit])).map(statementOf) : undefined;
+      return row?.['is_on'] === '1' ? (await session.query(EXPENSIVE, [scope ? OF_CATALOG : '^$', limit])).map(statementOf) : undefined;
     };
     return withSession(dialect, node, superuser, read, REPORT);
   },

@@ -42,6 +42,9 @@ it.each((process.env['HOLDFAST_TEST_PLANNER'] ?? 'postgresql-14,mariadb-10.11').
     );
     const statements = (await planner.expensive(node, credentials, 50))!;
     expect(statements.map(({ text }) => text).join()).not.toMatch(/31337|create/i);
+    await send('select count(*) as tables_seen from information_schema.tables');
+    const ofCatalog = async (scope?: 'without-catalog') => (await planner.expensive(node, credentials, 50, scope))!.some(({ text }) => /tables_seen/.test(text));
+    expect([await ofCatalog(), await ofCatalog('without-catalog')]).toEqual([true, false]);
     const chosen = [/count/i, /dropped/, /made/, /delete/i].map((pattern) => statements.find(({ text }) => pattern.test(text))!);
     const before = [];
     for (const statement of chosen) before.push(await planner.explain(node, credentials, statement));

@@ -31,7 +31,12 @@ export const findSource = async (store: EventStore, id: string): Promise<Existin
 };
 
 /** If they cannot be read from the source, that is a notice. */
-export const keepExpensiveQueries = async (clusters: ClusterAccess, context: StepContext, cluster: ExistingCluster | undefined): Promise<Told> => {
+export const keepExpensiveQueries = async (
+  clusters: ClusterAccess,
+  context: StepContext,
+  cluster: ExistingCluster | undefined,
+  scope?: 'without-catalog',
+): Promise<Told> => {
   const { secrets } = clusters;
   const { engine, provider } = await clusters.open(context);
   const { planner } = engine;
@@ -41,7 +46,7 @@ export const keepExpensiveQueries = async (clusters: ClusterAccess, context: Ste
   const problem = await problemOf(async () => {
     // Without this operation's fencing token, which would shut out the source's own operations.
     const node = await writerOf({ cluster, provider, fencing: {}, authority: (await findAuthority(secrets, cluster))?.certificate });
-    statements = await planner.expensive(node, await clusters.credentialsOf(cluster), STATEMENTS_MAX);
+    statements = await planner.expensive(node, await clusters.credentialsOf(cluster), STATEMENTS_MAX, scope);
   });
   if (statements === undefined) return { notice: `No statements are compared. ${problem ?? `${cluster.name} keeps no statistics of them.`}` };
   await secrets.put(workReference(context, 'statements'), JSON.stringify(statements));

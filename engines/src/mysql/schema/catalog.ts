@@ -1,6 +1,7 @@
 // What the catalog shows of a schema change. The servers do not tell which locks a statement took, so those follow from what it has changed.
 import { createHash } from 'node:crypto';
 import type { StatementMeasure, TableLock } from '@holdfast/domain';
+import { SYSTEM_SCHEMAS } from '../accounts.js';
 import type { Session } from '../session.js';
 
 /** The view of information_schema, its columns for the database and the object, and those that define the object. */
@@ -31,8 +32,8 @@ export const fingerprintOf = async (session: Session, database: string): Promise
 /** Whether a rollback could leave changes of rows behind. */
 export const hasTablesWithoutTransactions = async (session: Session): Promise<boolean> => {
   const sql = `SELECT 1 FROM information_schema.TABLES WHERE ENGINE <> 'InnoDB'
-    AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 1`;
-  return (await session.query(sql)).length > 0;
+    AND TABLE_SCHEMA NOT IN (?) LIMIT 1`;
+  return (await session.query(sql, [SYSTEM_SCHEMAS])).length > 0;
 };
 
 export interface Tables {

@@ -8,11 +8,12 @@ import { scramVerifier } from '../users.js';
 const ROLE = 'holdfast_planner';
 const TEXT_MAX = 50_000;
 const PLANNED = String.raw`^([\s(]|/\*([^*]|\*(?!/))*\*/|--[^\n]*\n)*(select|insert|update|delete|merge|with|table|values)\M`;
+const OF_CATALOG = String.raw`(^select|\m(from|join))[\s(]+(pg_|information_schema\.)`;
 
 const expensiveIn = (schema: string): string => `
   select datname::text as database, rolname::text as user, calls::float8, total_exec_time as "totalMs", query as text
   from ${schema}.pg_stat_statements join pg_database d on d.oid = dbid join pg_roles r on r.oid = userid
-  where toplevel and not rolsuper and not rolreplication and rolname !~ '^holdfast_' and length(query) <= ${TEXT_MAX} and query ~* $1
+  where toplevel and not rolsuper and not rolreplication and rolname !~ '^holdfast_' and length(query) <= ${TEXT_MAX} and query ~* $1 and query !~* $3
   order by total_exec_time desc limit $2`;
 
 /** Later ones override earlier ones. */
@@ -52,12 +53,12 @@ const explainIn = async (session: Session, text: string, settings: readonly stri
 };
 
 export const POSTGRESQL_PLANNER: StatementPlanner = {
-  expensive: (node, { superuser }, limit) =>
+  expensive: (node, { superuser }, limit, scope) =>
     withReportSession(node, superuser, async (session) => {
       const [found] = await session.query<{ schema: string }>(
         `select extnamespace::regnamespace::text as schema from pg_extension where extname = 'pg_stat_statements'`,
       );
-      return found && session.query<Row & ExpensiveStatement>(expensiveIn(found.schema), [PLANNED, limit]);
+      return found && session.query<Row & ExpensiveStatement>(expensiveIn(found.schema), [PLANNED, limit, scope ? OF_CATALOG : '^$']);
     }),
   // Planning can call users' functions, so it gets a login with only that user's rights.
   explain: (node, { superuser }, { database, user = '', text }) =>

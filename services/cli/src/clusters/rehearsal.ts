@@ -7,7 +7,7 @@ type Statement = components['schemas']['Rehearsal']['statements'][number];
 
 export const queryLines = ({ verdict, database, calls, totalMs, text, error, before = [], after = [] }: Statement): string[] => [
   '',
-  `${verdict}: in ${database}, called ${calls} times, ${showDuration(Math.round(totalMs))} in total`,
+  `${verdict === 'unknown' ? 'not compared' : verdict}: in ${database}, called ${calls === 1 ? 'once' : `${calls} times`}, ${showDuration(Math.round(totalMs))} in total`,
   `  ${text?.replace(/\s+/g, ' ') ?? 'Its text needs the permission query.text.'}`,
   ...(error === undefined ? [] : [`  error   ${error}`]),
   ...before.map((line) => `  before  ${line}`),

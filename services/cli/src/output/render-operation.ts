@@ -1,5 +1,5 @@
 import type { OperationPlan, PlannedStep, PlanReview } from '@holdfast/domain';
-import { BESIDE_SOURCE, makesCluster } from '@holdfast/domain/grammar';
+import { BESIDE_SOURCE, isRehearsal, makesCluster } from '@holdfast/domain/grammar';
 import type { OperationView, PlanAnswer, StepView } from '../client/holdfast-api.js';
 import type { CliContext } from '../context.js';
 import { escapeLine, escapeLines, escapeMessage, showBytes, showDuration, showTime } from './format.js';
@@ -83,6 +83,7 @@ export const reviewOf = ({ warnings = [], dangers = warnings, changes = [], note
 ];
 
 const writePauseOf = ({ kind, steps, expectedWritePauseMs }: OperationPlan): string => {
+  if (isRehearsal(kind)) return 'none: it runs on a copy';
   if (makesCluster(kind)) return 'none: a new cluster has no clients';
   if (BESIDE_SOURCE.includes(kind)) return 'none: the source is not paused';
   const last = steps.findLast(({ writes }) => writes === 'none');

@@ -52,7 +52,12 @@ export const FieldInput = (props: FieldProps): ReactNode => {
   if (choices !== undefined) return <Choice {...props} options={Object.entries(choices).flatMap(([each, text]) => (text === false ? [] : [[each, text]]))} />;
   const typed = { ...common, placeholder: example, autoComplete: 'off', spellCheck: false };
   const lines = (text: string | undefined, read: (text: string) => unknown): ReactNode => (
-    <Textarea {...typed} defaultValue={text} onChange={({ target }) => change(target.value.trim() === '' ? undefined : read(target.value))} />
+    <Textarea
+      {...typed}
+      rows={declared.exact === true ? 10 : 2}
+      defaultValue={text}
+      onChange={({ target }) => change(target.value.trim() === '' ? undefined : read(target.value))}
+    />
   );
   switch (declared.type) {
     case 'flag':

@@ -57,10 +57,14 @@ export const rehearseSchemaChange = operation<typeof INPUT, Input>({
     const { input, step } = given;
     const { name, ...login } = input.source.schemaRehearsal;
     const trial = { sourceId: input.source.clusterId, ...login };
-    const nodes = startCopy(given, () => {
-      const title = `Check the file, and read the most expensive queries of ${name}.`;
-      step('read-file', { title, deadline: '5m', do: ({ schema }) => schema.beginSchemaRehearsal(trial), noUndo: 'What it keeps goes with the copy.' });
-    });
+    const beforeSource = (): unknown =>
+      step('read-file', {
+        title: `Check the file, and read the most expensive queries of ${name}.`,
+        deadline: '5m',
+        do: ({ schema }) => schema.beginSchemaRehearsal(trial),
+        noUndo: 'What it keeps goes with the copy.',
+      });
+    const nodes = startCopy(given, { beforeSource });
     step('run-statements', {
       title: `Run the statements on the copy, as ${login.user} in the database ${login.database}.`,
       deadline: '48h',

@@ -31,7 +31,7 @@ export const newNodes = (cluster: ClusterShape, places: readonly Place[], plan: 
 export const makeNodes = (
   { cluster, step }: Pick<RunbookGiven, 'cluster' | 'step'>,
   nodes: readonly ClusterNode[],
-  made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined; readonly beforeMachines?: () => void },
+  made: { readonly endpoint: boolean; readonly source?: RestoreSource | undefined } & EarlySteps,
 ): ClaimedSource | undefined => {
   const { source } = made;
   const endpoint = made.endpoint && cluster.endpointOnNodes === undefined;
@@ -59,6 +59,7 @@ export const makeNodes = (
       ...(makesCluster ? { always: true } : {}),
     },
   });
+  made.beforeSource?.();
   const claimed = source && claimSource({ step }, source);
   made.beforeMachines?.();
   step('provision-machines', {
@@ -102,6 +103,12 @@ export const makeNodes = (
   });
   return claimed;
 };
+
+/** Each lists further steps. They come after the reservation, whose undo discards a new cluster. */
+export interface EarlySteps {
+  readonly beforeSource?: () => void;
+  readonly beforeMachines?: () => void;
+}
 
 export interface ClaimedSource {
   readonly what: string;

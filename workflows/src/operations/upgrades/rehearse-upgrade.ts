@@ -42,7 +42,7 @@ export const rehearseUpgrade = operation<typeof INPUT, RehearsalInput>({
   refuse: refuseDeployment,
   runbook: (given) => {
     const { name, method } = given.input.source.rehearsal;
-    const restored = startCopy(given, () => beginReport(given));
+    const restored = startCopy(given, { beforeMachines: () => beginReport(given) });
     const nodes = [...restored, ...(method === 'live' ? rehearseLive : rehearseInPlace)(given, restored)];
     return discardCopy(given, nodes, name, `The report: ./holdfast clusters rehearsal ${name}`);
   },

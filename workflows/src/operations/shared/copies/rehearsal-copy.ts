@@ -2,7 +2,7 @@
 // the copy is neither watched nor backed up, and a failure removes it as it would any deployment.
 import { topologyOf, type ClusterNode, type DeployClusterInput, type RestoreSource, type Topology } from '@holdfast/domain';
 import type { RunbookGiven, RunbookSummary, StepTools } from '../../../lib/operation.js';
-import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, setParameters, shardsOf } from '../common-steps.js';
+import { GOES_WITH_THE_MACHINE, makeNodes, newNodes, newShards, setParameters, shardsOf, type EarlySteps } from '../common-steps.js';
 import { neverForPeers } from '../peers-rules.js';
 
 type Given = RunbookGiven<DeployClusterInput & { readonly source: RestoreSource }>;
@@ -17,7 +17,7 @@ const idsOf = (nodes: readonly ClusterNode[]): string[] => nodes.map(({ id }) =>
 
 export const nameOfCopy = (sourceName: string): string => `${sourceName.slice(0, NAME_CHARACTERS_MAX)}-rehearsal`;
 
-export const startCopy = (given: Given, beforeMachines: () => void): ClusterNode[] => {
+export const startCopy = (given: Given, early: EarlySteps): ClusterNode[] => {
   const { cluster, input, step } = given;
   const { source } = input;
   const { name: topology, hasShardPrimaries, roles } = topologyOf(cluster);
@@ -36,7 +36,7 @@ export const startCopy = (given: Given, beforeMachines: () => void): ClusterNode
       await shards.formCluster(shardsOf(nodes));
     },
   };
-  makeNodes(given, nodes, { endpoint: false, source, beforeMachines });
+  makeNodes(given, nodes, { endpoint: false, source, ...early });
   step('start-copy', { ...LONG, title: `Start the copy in version ${cluster.version}.`, nodes, do: starts[topology] });
   if (source.parameters !== undefined) setParameters(given, nodes, source.parameters);
   step('plan-statements', { ...BRIEF, title: `Plan the statements in version ${cluster.version}.`, do: ({ rehearsal }) => rehearsal.planStatements() });
