@@ -44,6 +44,7 @@ const CHOICES = {
   'contract/backups-postgresql': { setting: 'HOLDFAST_TEST_BACKUPS', usual: ['postgresql-18'], further: ['postgresql-15', 'timescaledb-17'] },
   'contract/backup-inspection': { setting: 'HOLDFAST_TEST_INSPECTION', usual: ['postgresql-18-btrfs', 'mariadb-10.11-ext4'], further: ['postgresql-16-ext4', 'timescaledb-17-xfs', 'mysql-9.7-btrfs'] },
   'contract/rows': { setting: 'HOLDFAST_TEST_ROWS', usual: ['postgresql-18', 'mariadb-10.11'], further: ['postgresql-15', 'mysql-9.7'] },
+  'contract/rows-rights': { setting: 'HOLDFAST_TEST_ROWS', usual: ['postgresql-18', 'mariadb-10.11'], further: ['postgresql-14', 'mysql-9.7'] },
   'contract/engine-postgresql': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['18', '15'], further: ['17', '16', '14'] },
   'contract/engine-postgresql.variants': { setting: 'HOLDFAST_TEST_VARIANT', usual: ['timescaledb-17'] },
   'contract/engine-timescaledb': { setting: 'HOLDFAST_TEST_POSTGRESQL', usual: ['all'], further: ['all-18'] },

@@ -55,7 +55,7 @@ export const FULL_MATRIX_ONLY = [
 
   ...of('browser', 'alerts', 'audit', 'cloud-accounts', 'clouds', 'data', 'default-backups', 'hosts', 'maintenance', 'new-cluster', 'node', 'peers'),
   ...of('browser', 'preview', 'standbys'),
-  ...['contract/rows', 'e2e/rows', 'browser/rows'],
+  ...['contract/rows', 'contract/rows-rights', 'e2e/rows', 'browser/rows'],
   'machines/journal.ssh',
 
   ...of('chaos', 'failover-faults', 'kill-matrix', 'leaked-machine', 'resharding', 'step-failures'),

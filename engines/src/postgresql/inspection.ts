@@ -7,6 +7,7 @@ import type { Replay } from './archived-log.js';
 import { withExtensions } from './extensions/overlay.js';
 import { LAYOUT, pathOn } from './layout.js';
 import { PREPARED_TRANSACTIONS_MIN, prepareReplay, recoverUnpacked, refuseIfImpossible, replayTo, roomForPrepared, unpack } from './restore.js';
+import { prepareReaders } from './rows/readers.js';
 import { inResumedFolder, Sandbox } from './sandbox.js';
 import { defaultClientNetworks, isInRecovery, type Server } from './server.js';
 import { shareParameters } from './settings-inspected.js';
@@ -36,7 +37,8 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
     return account && client && account.user !== client.user ? [{ ...client, account: account.user }] : [];
   });
   const logins = [...inspectorsOf(inspection), ...alternates];
-  const users = logins.map(({ user }) => quoteIdentifier(user)).join(',');
+  const readers = await prepareReaders(machine, folder);
+  const users = [...logins.map(({ user }) => quoteIdentifier(user)), `+${readers.group}`].join(',');
   const rules = defaultClientNetworks(node).map((network) => `${node.onlyEncrypted === true && !network.startsWith('127.') ? 'hostssl' : 'host'} all ${users} ${network} scram-sha-256\n`);
   await machine.writeFile(hba, rules.join(''), { mode: 0o600 });
 
@@ -60,7 +62,7 @@ export const serveReadOnly = async (server: Server, inspection: SecondServer, se
       ),
       'template1',
     ],
-    stdin: OPEN_DATABASES + alternates.map(createAlternate).join('') +
+    stdin: OPEN_DATABASES + readers.creation + alternates.map(createAlternate).join('') +
       logins.map(({ user, password }) => `update pg_catalog.pg_authid set rolpassword = ${quoteLiteral(scramVerifier(password))}, rolvaliduntil = null, rolcanlogin = true where rolname = ${quoteLiteral(user)}\n`).join(''),
     timeoutMs: COPY_TIMEOUT_MS,
     signal,

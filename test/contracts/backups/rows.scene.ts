@@ -19,6 +19,8 @@ import { connectTo as connectToPostgresql, POSTGRESQL_CREDENTIALS } from '../eng
 import { eventually } from '../machines/machine.harness.js';
 import { BackupScene } from './backups-engines.scene.js';
 
+type Login = PasswordLogin & { readonly database?: string };
+
 export interface Connection {
   /** Each row's values, with `|` between them. */
   ask(sql: string): Promise<string[]>;
@@ -70,8 +72,8 @@ export class RowsScene {
     return this.scene.close();
   }
 
-  async connect(login: PasswordLogin = this.credentials.application): Promise<Connection> {
-    const [{ primary }, full] = [this, { ...login, database: this.credentials.application.database }];
+  async connect(login: Login = this.credentials.application): Promise<Connection> {
+    const [{ primary }, full] = [this, { database: this.credentials.application.database, ...login }];
     if (this.isPostgresql) {
       const client = await connectToPostgresql(primary, full);
       return {
@@ -84,8 +86,12 @@ export class RowsScene {
   }
 
   /** Runs statements as the application, and returns the rows of the last. */
-  async run(...statements: readonly string[]): Promise<string[]> {
-    const connection = await this.connect();
+  run(...statements: readonly string[]): Promise<string[]> {
+    return this.runAs(this.credentials.application, ...statements);
+  }
+
+  async runAs(login: Login, ...statements: readonly string[]): Promise<string[]> {
+    const connection = await this.connect(login);
     try {
       let rows: string[] = [];
       for (const sql of statements) rows = await connection.ask(sql);

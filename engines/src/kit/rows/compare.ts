@@ -4,7 +4,7 @@ import { quoteForShell, readScript } from '@holdfast/infra/scripts';
 import { BACKUP_INSPECTION, COPY_TIMEOUT_MS, hasRoomBesideKept, INSPECTION } from '../kept-data.js';
 import type { Client, RowsDialect, TableShape, Writer } from './dialect.js';
 import { ABSENT, byKey, ofRow, requireStaged, sameKey, stageColumns } from './stage.js';
-import { isSameShape, matchShapes, notesOf, planOf, type TablePlan } from './table-plan.js';
+import { BY_HAND, isSameShape, matchShapes, notesOf, planOf, refuseObstacle, type TablePlan } from './table-plan.js';
 
 const COMPARE = readScript(import.meta.url, 'compare-rows.sh');
 const BATCH = readScript(import.meta.url, 'batch-rows.pl');
@@ -26,17 +26,24 @@ export const compareTables = async (dialect: RowsDialect, job: RowsJob, copy: Pa
     }
     const present = await dialect.describe(job, job.primary, past.name);
     const matched = matchShapes(past, present);
+    await requireHeir(dialect, job, past, matched.table);
     const definition = present ? undefined : await dialect.define(job, copy, past);
     const plan = { ...matched, definition, stage: dialect.stageOf(job, matched.table, pairs.size + 1) };
     if (!pairs.has(past.name)) pairs.set(past.name, { past, present, plan });
   }
   const staged: StagedTable[] = [];
   for (const [name, { past, present, plan }] of pairs) {
-    const { total, added } = await dialect.withWriter(job, plan.table, (writer) => stageTable(dialect, { job, copy, writer, past }, plan));
+    const { total, added } = await dialect.withWriter(job, plan.table, (writer) => stageTable(dialect, { job, copy, writer, past }, plan), 'new');
     const notes = [...notesOf(past, present, [...pairs.keys()]), ...(plan.definition?.notes ?? [])];
     staged.push({ name, isDropped: present === undefined, added, notes, details: { ...plan, total } satisfies TablePlan });
   }
   return staged;
+};
+
+/** What is read from the copy goes to today's owner, who may merely have taken the table's name. */
+const requireHeir = async (dialect: RowsDialect, job: RowsJob, past: TableShape, { name, owner }: TableShape): Promise<void> => {
+  if (owner === past.owner || (await dialect.actsAs?.(job, owner, past.owner))) return;
+  throw new RowsRefused('schema-changed', `${name} belonged to ${past.owner}, and now belongs to ${owner}, who is no member of that role. ${BY_HAND}`);
 };
 
 interface Sides {
@@ -52,7 +59,7 @@ const stageTable = async (dialect: RowsDialect, sides: Sides, plan: Omit<TablePl
   const [open, close] = sql.streamed;
   const scan = `${open}select ${sql.encode(key)}, ${sql.hash(columns)} from ${table.quoted} as t${close};\n`;
   await requireRoom(copy.server, (past.rows + table.rows) * SORTED_ROW_BYTES, `to sort the keys of ${table.name}`);
-  await dialect.makeStage(job, writer, table, stage, stageColumns);
+  await dialect.makeStage(job, writer, stage, stageColumns);
   const files = {
     'past.sql': scan,
     'present.sql': plan.definition ? '' : scan,
@@ -87,6 +94,10 @@ export const narrowTables = async (dialect: RowsDialect, job: RowsJob, copy: Pas
     if (found !== undefined && !isSameShape(compared(found), compared(table))) {
       throw new RowsRefused('schema-changed', `${table.name} had other columns at the end of the period. Choose another end, or compare without one.`);
     }
+    if (found !== undefined) {
+      refuseObstacle(found);
+      await requireHeir(dialect, job, found, table);
+    }
     const hash = found ? `coalesce(${ofRow(sql, { ...plan, table: found }, sql.hash(columns))}, ${ABSENT})` : ABSENT;
     const files = {
       'present.sql': `${open}select id, row_key from ${stage}${close};\n`,
@@ -109,16 +120,19 @@ const requireRoom = async ({ machine, name }: EngineNode, bytes: number, purpose
   );
 };
 
+export const folderOf = ({ of }: PastCopy): string => (of === 'backup' ? BACKUP_INSPECTION : INSPECTION);
+
 type Run = (step: 'find' | 'stage' | 'narrow') => Promise<string>;
 
 /** The work folder lies within the inspection's, so whatever a killed worker leaves is removed with that. */
 const withScript = async <T>(dialect: RowsDialect, sides: Sides, files: Readonly<Record<string, string>>, work: (run: Run) => Promise<T>): Promise<T> => {
   const { job, copy, writer } = sides;
   const { machine } = copy.server;
-  const folder = `${copy.of === 'backup' ? BACKUP_INSPECTION : INSPECTION}/compared-rows`;
+  const folder = `${folderOf(copy)}/compared-rows`;
   const [past, present] = [await dialect.readerOf(job, copy, sides.past), await writer.clientOn(copy.server)];
   await machine.run({ argv: ['sh', '-c', 'rm -rf "$1" && mkdir -m 700 "$1"', 'sh', folder], timeoutMs: TOOL_TIMEOUT_MS });
-  const all = { ...files, 'past.sh': starterOf(past, 'PAST_PASSWORD'), 'present.sh': starterOf(present, 'PRESENT_PASSWORD'), 'batch-rows.pl': BATCH };
+  const statements = Object.fromEntries(Object.entries(files).map(([name, text]) => [name, past.escape?.(text) ?? text]));
+  const all = { ...statements, 'past.sh': starterOf(past, 'PAST_PASSWORD'), 'present.sh': starterOf(present, 'PRESENT_PASSWORD'), 'batch-rows.pl': BATCH };
   await Promise.all(Object.entries(all).map(([name, text]) => machine.writeFile(`${folder}/${name}`, text, { mode: 0o600 })));
   const run: Run = async (step) => {
     const env = { PAST_PASSWORD: past.password, PRESENT_PASSWORD: present.password };
@@ -134,5 +148,5 @@ const withScript = async <T>(dialect: RowsDialect, sides: Sides, files: Readonly
   return result;
 };
 
-const starterOf = ({ argv, passwordVariable, settings }: Client, password: string): string =>
-  `{ printf '%s\\n' ${quoteForShell([settings])}; cat; } | ${passwordVariable}="$${password}" ${quoteForShell(argv)}\n`;
+const starterOf = ({ argv, passwordVariable, settings, escape }: Client, password: string): string =>
+  `{ printf '%s\\n' ${quoteForShell([escape?.(settings) ?? settings])}; cat; } | ${passwordVariable}="$${password}" ${quoteForShell(argv)}\n`;

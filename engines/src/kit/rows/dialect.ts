@@ -1,6 +1,9 @@
 // What an engine supplies so that rows can be given back. See docs/explanation/backups.md.
 import type { EngineNode, PastCopy, RowProblem, RowsJob } from '@holdfast/domain';
 
+/** An operator, and what must follow each operand so that no other operator of that name fits better. */
+export type Equality = readonly [operator: string, left: string, right: string];
+
 /** A column that statements can set. */
 export interface Column {
   readonly name: string;
@@ -10,8 +13,8 @@ export interface Column {
   readonly isRequired: boolean;
   /** An UPDATE must not name it. */
   readonly isFixed?: boolean;
-  /** The operator of the key's index, if it is not `=`. */
-  readonly equals?: string;
+  /** That of the key's index, if it is not `=`. */
+  readonly equals?: Equality | null;
   /** The clause that a value needs to be found by that index, if `type` does not say. */
   readonly collation?: string;
 }
@@ -20,7 +23,8 @@ export interface Column {
 export interface Reference {
   readonly table: string;
   readonly quoted: string;
-  readonly columns: readonly (readonly [referring: string, referred: string])[];
+  /** The referred column is the left operand. */
+  readonly columns: readonly (readonly [referring: string, referred: string, equals?: Equality])[];
   /** Deleting a row deletes or changes the rows that refer to it. */
   readonly cascades: boolean;
 }
@@ -64,6 +68,8 @@ export interface Client {
   readonly password: string;
   /** Statements for the beginning of its session. */
   readonly settings: string;
+  /** Writes the names in statements so that the client cannot take a part of one for a command of its own. */
+  readonly escape?: (statements: string) => string;
 }
 
 /** A session on the primary that is not the superuser's, and cannot write once the server is fenced. It waits at most a second for a lock. */
@@ -118,6 +124,8 @@ export interface RowsSql {
   upsert(column: string): string;
   /** What stands between an INSERT's columns and its query. */
   readonly overriding: string;
+  /** Every statement that changes a user's table passes through this, since triggers run in it. Only for `transact`. */
+  firing(statement: string): string;
   /** These two change the rows of `t` that match rows of `s`. `table` has its alias. */
   update(table: string, stage: string, assignments: readonly (readonly [column: string, value: string])[], where: string): string;
   delete(table: string, stage: string, where: string): string;
@@ -130,15 +138,22 @@ export interface RowsDialect {
   /** Throws RowsRefused if the table cannot be made again. */
   define(job: RowsJob, copy: PastCopy, table: TableShape): Promise<Definition>;
   readerOf(job: RowsJob, copy: PastCopy, table: TableShape): Promise<Client>;
-  /** Ends the writers of earlier calls, and removes the account afterwards. Throws RowsRefused if the database does not exist. */
-  withWriter<T>(job: RowsJob, table: TableShape, work: (writer: Writer) => Promise<T>): Promise<T>;
+  /** Whether the owner has the other's rights today. Absent where tables have no owners. */
+  actsAs?(job: RowsJob, owner: string, other: string): Promise<boolean>;
+  /**
+   * Ends the writers of earlier calls, and removes the account afterwards. Throws RowsRefused if the database does not exist.
+   *
+   * @param stage `new` if the work is to make the stage
+   */
+  withWriter<T>(job: RowsJob, table: TableShape, work: (writer: Writer) => Promise<T>, stage?: 'new'): Promise<T>;
   /** The quoted name of the table that holds the differing rows of the comparison's table at this position. */
   stageOf(job: RowsJob, table: TableShape, position: number): string;
   /** Replaces that table. @param columns its columns, given the type for long text */
-  makeStage(job: RowsJob, writer: Writer, table: TableShape, stage: string, columns: (text: string) => string): Promise<void>;
+  makeStage(job: RowsJob, writer: Writer, stage: string, columns: (text: string) => string): Promise<void>;
   /** Moves a sequence forward to the value, and never back. */
   advance(writer: Writer, sequence: TableShape['sequences'][number]): Promise<void>;
   dropIfEmpty(writer: Writer, table: TableShape): Promise<void>;
+  /** Removes the stages of all comparisons in all databases. The job's own database need not exist. */
   discard(job: RowsJob): Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 // The table on the primary that holds the differing rows of a user's table. In all statements it is `s`, and the user's table is `t`.
 import { RowsRefused } from '@holdfast/domain';
-import { type Column, type RowsSql, StatementFailed, type TableShape, type Writer } from './dialect.js';
+import { type Column, type Equality, type RowsSql, StatementFailed, type TableShape, type Writer } from './dialect.js';
 import type { TablePlan } from './table-plan.js';
 
 /** In place of a hash: there is no such row. */
@@ -24,9 +24,14 @@ export const valueIn = (sql: RowsSql, encoded: string, columns: readonly Column[
 /** A user's table in a statement that looks its rows up. */
 export const byKey = ({ quoted, hint = '' }: TableShape): string => `${quoted} as t ${hint}`;
 
+export const equal = (left: string, right: string, equality?: Equality | null): string => {
+  const [operator, afterLeft, afterRight] = equality ?? ['=', '', ''];
+  return `${left}${afterLeft} ${operator} (${right})${afterRight}`;
+};
+
 /** The condition that `t` is the row that `s` is about. */
 export const sameKey = (sql: RowsSql, { key }: Pick<TablePlan, 'key'>): string =>
-  key.map((column) => `t.${sql.quote(column.name)} ${column.equals ?? '='} ${valueIn(sql, 's.row_key', key, column)}`).join(' and ');
+  key.map((column) => equal(`t.${sql.quote(column.name)}`, valueIn(sql, 's.row_key', key, column), column.equals)).join(' and ');
 
 /** An expression of `t`, or null if the table lacks the row that `s` is about. */
 export const ofRow = (sql: RowsSql, plan: Pick<TablePlan, 'key' | 'table'>, expression: string): string =>
@@ -41,6 +46,8 @@ export const requireStaged = async (writer: Writer, plan: TablePlan): Promise<vo
     if (error instanceof StatementFailed && error.reason === 'no-table') return undefined;
     throw error;
   });
-  if (found === plan.total) return;
-  throw new RowsRefused('comparison-lost', `The primary no longer has all rows that were set aside for ${plan.table.name}. Compare the table again.`);
+  if (found !== plan.total) throw comparisonLost(plan.table);
 };
+
+export const comparisonLost = ({ name }: TableShape): RowsRefused =>
+  new RowsRefused('comparison-lost', `The primary no longer has all rows that were set aside for ${name}. Compare the table again.`);

@@ -21,18 +21,21 @@ export interface TablePlan {
 
 export const planOf = ({ details }: StagedTable): TablePlan => details as TablePlan;
 
-const BY_HAND = 'Copy the rows from the inspection with a client instead.';
+export const BY_HAND = 'Copy the rows from the inspection with a client instead.';
 const NAMES_MAX = 10;
 
 export const namesOf = (columns: readonly Column[]): string[] => columns.map(({ name }) => name);
 export const listed = (names: readonly string[]): string => `${names.slice(0, NAMES_MAX).join(', ')}${names.length > NAMES_MAX ? ', …' : ''}`;
 const without = (columns: readonly Column[], others: readonly Column[]): Column[] => columns.filter(({ name }) => !namesOf(others).includes(name));
 
+export const refuseObstacle = ({ name, obstacle }: TableShape): void => {
+  if (obstacle) throw new RowsRefused('table-not-supported', `Rows of ${name} cannot be given back: ${obstacle}`);
+};
+
 /** Throws RowsRefused unless the past rows fit today's table. */
 export const matchShapes = (past: TableShape, present: TableShape | undefined): Pick<TablePlan, 'table' | 'columns' | 'key' | 'sequences'> => {
   const table = present ?? past;
-  const obstacle = table.obstacle ?? past.obstacle;
-  if (obstacle) throw new RowsRefused('table-not-supported', `Rows of ${table.name} cannot be given back: ${obstacle}`);
+  for (const shape of [table, past]) refuseObstacle(shape);
   if (past.key.length === 0) {
     throw new RowsRefused(
       'table-without-key',

@@ -2,7 +2,7 @@
 import { type RowsJob, RowsRefused, type StagedTable } from '@holdfast/domain';
 import { type Batch, inBatches, type Pass, TableLocked } from './batches.js';
 import { type RowsDialect, type RowsSql, StatementFailed, type TableShape, type Writer } from './dialect.js';
-import { ABSENT, byKey, countStaged, KIND, ofRow, requireStaged, sameKey, valueIn } from './stage.js';
+import { ABSENT, byKey, countStaged, equal, KIND, ofRow, requireStaged, sameKey, valueIn } from './stage.js';
 import { isSameShape, namesOf, parentsFirst, planOf, type TablePlan } from './table-plan.js';
 
 const RESTORED = 's.written_hash is not null';
@@ -103,22 +103,21 @@ const overwrite = (sql: RowsSql, plan: TablePlan, from: string, rows: string): s
   const { table, stage, columns, key } = plan;
   const changing = columns.filter(({ name, isFixed }) => isFixed !== true && !namesOf(key).includes(name));
   const assignments = changing.map((column) => [sql.quote(column.name), valueIn(sql, from, columns, column)] as const);
-  return changing.length === 0 ? [] : [sql.update(byKey(table), stage, assignments, `${rows} and s.seen_hash <> ${ABSENT} and ${sameKey(sql, plan)}`)];
+  return changing.length === 0 ? [] : [sql.firing(sql.update(byKey(table), stage, assignments, `${rows} and s.seen_hash <> ${ABSENT} and ${sameKey(sql, plan)}`))];
 };
 
 const restoring = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): string[] => {
   const { table, stage, columns } = plan;
   const taken = `${range} and s.problem = ${TAKEN}`;
+  const names = columns.map(({ name }) => sql.quote(name));
   const values = columns.map((column) => valueIn(sql, 's.past', columns, column));
   return [
     lock(sql, plan, rows),
     `update ${stage} as s set former = ${ofRow(sql, plan, sql.encode(columns))},
        problem = case when coalesce(${ofRow(sql, plan, sql.hash(columns))}, ${ABSENT}) = s.seen_hash then ${TAKEN} else 'written-since' end where ${rows}`,
     ...overwrite(sql, plan, 's.past', taken),
-    `insert into ${table.quoted} (${namesOf(columns)
-      .map((name) => sql.quote(name))
-      .join(', ')}) ${sql.overriding}
-       select ${values.join(', ')} from ${stage} as s where ${taken} and s.seen_hash = ${ABSENT}`,
+    sql.firing(`insert into ${table.quoted} (${names.join(', ')}) ${sql.overriding}
+       select ${values.join(', ')} from ${stage} as s where ${taken} and s.seen_hash = ${ABSENT}`),
     // A trigger may have changed the row.
     `update ${stage} as s set written_hash = ${ofRow(sql, plan, sql.hash(table.columns))} where ${taken}`,
     // Fails the transaction if a trigger has kept a row out or given it another key: no undo could find what was written in its place.
@@ -130,11 +129,11 @@ const restoring = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): strin
 const undoing = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): string[] => {
   const { table, stage, key } = plan;
   const taken = `${range} and s.problem = ${TAKEN}`;
-  const isOther = `not (${key.map(({ name }) => `r.${sql.quote(name)} = t.${sql.quote(name)}`).join(' and ')})`;
+  const isOther = `not (${key.map(({ name, equals }) => equal(`r.${sql.quote(name)}`, `t.${sql.quote(name)}`, equals)).join(' and ')})`;
   const referring = table.references
     .filter(({ cascades }) => cascades)
     .map(({ quoted, columns }) => {
-      const conditions = columns.map(([own, referred]) => `r.${sql.quote(own)} = t.${sql.quote(referred)}`);
+      const conditions = columns.map(([own, referred, equals]) => equal(`t.${sql.quote(referred)}`, `r.${sql.quote(own)}`, equals));
       return `exists (select 1 from ${quoted} as r where ${[...conditions, ...(quoted === table.quoted ? [isOther] : [])].join(' and ')})`;
     });
   const referenced = referring.length === 0 ? '' : `when s.seen_hash = ${ABSENT} and ${ofRow(sql, plan, referring.join(' or '))} then 'referenced'`;
@@ -142,7 +141,7 @@ const undoing = (sql: RowsSql, plan: TablePlan, { rows, range }: Batch): string[
     lock(sql, plan, rows),
     `update ${stage} as s set problem = case when coalesce(${ofRow(sql, plan, sql.hash(table.columns))}, ${ABSENT}) <> s.written_hash then 'written-since'
        ${referenced} else ${TAKEN} end where ${rows}`,
-    sql.delete(byKey(table), stage, `${taken} and s.seen_hash = ${ABSENT} and ${sameKey(sql, plan)}`),
+    sql.firing(sql.delete(byKey(table), stage, `${taken} and s.seen_hash = ${ABSENT} and ${sameKey(sql, plan)}`)),
     ...overwrite(sql, plan, 's.former', taken),
     // A trigger may have kept the row.
     `update ${stage} as s set problem = 'refused' where ${taken} and s.seen_hash = ${ABSENT} and ${ofRow(sql, plan, '1')} = 1`,

@@ -48,6 +48,7 @@ const sqlOf = ({ software }: Dialect): RowsSql => ({
   lookUp: 'STRAIGHT_JOIN',
   upsert: (column) => `ON DUPLICATE KEY UPDATE ${column} = VALUES(${column})`,
   overriding: '',
+  firing: (statement) => statement,
   update: (table, stage, assignments, where) =>
     `UPDATE ${stage} AS s STRAIGHT_JOIN ${table} SET ${assignments.map(([column, value]) => `t.${column} = ${value}`).join(', ')} WHERE ${where}`,
   delete: (table, stage, where) => `DELETE t FROM ${stage} AS s STRAIGHT_JOIN ${table} WHERE ${where}`,
@@ -65,9 +66,9 @@ export const mysqlRows = (dialect: Dialect): RowRestorer => {
     // Reading a table calls no function of a user.
     readerOf: (job, copy) => clientOf(server, copy.server, copy.server, job.credentials.superuser),
     withWriter: (job, table, work) =>
-      withWriter(server, job, (table as MysqlShape).databases, (writer) => requireDatabase(writer, job).then(() => work(writer))),
+      withWriter(server, job, { written: [job.database, stageDatabaseOf(job)], related: (table as MysqlShape).databases }, (writer) => requireDatabase(writer, job).then(() => work(writer))),
     stageOf: (job, _, position) => `${stageDatabaseOf(job)}.table_${position}`,
-    makeStage: async (job, writer, _, stage, columns) => {
+    makeStage: async (job, writer, stage, columns) => {
       await writer.query(`CREATE DATABASE IF NOT EXISTS ${stageDatabaseOf(job)}`);
       await writer.query(`DROP TABLE IF EXISTS ${stage}`);
       await writer.query(`CREATE TABLE ${stage} (${columns('LONGTEXT')}) ENGINE = InnoDB CHARACTER SET ascii`);
@@ -88,7 +89,7 @@ export const mysqlRows = (dialect: Dialect): RowRestorer => {
     discard: async (job) => {
       const listing = `SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA WHERE SCHEMA_NAME REGEXP '^${WRITER}_[0-9a-f]{12}$'`;
       const names = (await withSession(dialect, job.primary, job.credentials.superuser, (session) => session.query(listing))).map((row) => cell(row, 'name'));
-      await withWriter(server, job, names, async (writer) => {
+      await withWriter(server, job, { written: names, related: [] }, async (writer) => {
         for (const name of names) await writer.query(`DROP DATABASE IF EXISTS ${name}`);
       });
     },

@@ -14,6 +14,7 @@ import { killConnection, listConnections } from '../state.js';
 
 const ACCOUNT = `'${WRITER}'@'%'`;
 const RIGHTS = 'SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP, INDEX, REFERENCES, LOCK TABLES';
+const RELATED_RIGHTS = 'SELECT, REFERENCES';
 const DAY_SECONDS = 86_400;
 
 export const stageDatabaseOf = ({ id }: RowsJob): string => `${WRITER}_${id}`;
@@ -34,20 +35,26 @@ const REASONS: readonly (readonly [readonly number[], StatementFailed['reason']]
   [[1044, 1054, 1064, 1142, 1143, 1227, 1305, 1449], 'definition'],
 ];
 
+interface Databases {
+  readonly written: readonly string[];
+  /** Those that foreign keys lead to or come from. */
+  readonly related: readonly string[];
+}
+
 /** The account exists only on this server, and is in no log. */
-export const withWriter = async <T>(server: Server, job: RowsJob, databases: readonly string[], work: (writer: Writer) => Promise<T>): Promise<T> => {
-  const [{ dialect }, { primary, credentials, database, signal }] = [server, job];
+export const withWriter = async <T>(server: Server, job: RowsJob, { written, related }: Databases, work: (writer: Writer) => Promise<T>): Promise<T> => {
+  const [{ dialect }, { primary, credentials, signal }] = [server, job];
   const login = { user: WRITER, password: randomBytes(16).toString('hex') };
   const editAccounts = (edit: (session: Session) => Promise<void>): Promise<void> =>
     withSession(dialect, primary, credentials.superuser, (session) => dialect.editAccounts(session, () => edit(session)));
-  await editAccounts(async (session) => {
+  const createWriter = async (session: Session): Promise<void> => {
     await dropWriter(session);
     await session.query(`CREATE USER ${ACCOUNT} ${dialect.identifiedBy(login, credentials)}`);
     // With partial revokes, MySQL takes no name as a pattern.
     const [literal] = await session.query(`SHOW GLOBAL VARIABLES WHERE Variable_name = 'partial_revokes' AND Value = 'ON'`);
-    for (const name of new Set([database, stageDatabaseOf(job), ...databases]))
-      await session.query(`GRANT ${RIGHTS} ON ${literal ? quoted(name) : grantPattern(name)}.* TO ${ACCOUNT}`);
-  });
+    for (const name of new Set([...written, ...related]))
+      await session.query(`GRANT ${written.includes(name) ? RIGHTS : RELATED_RIGHTS} ON ${literal ? quoted(name) : grantPattern(name)}.* TO ${ACCOUNT}`);
+  };
   const use = async (session: Session): Promise<T> => {
     const query: Writer['query'] = (sql) =>
       unlessAborted(session.query(sql, [], LONGEST_MS), signal).catch((error: unknown) => Promise.reject(withoutValues(primary, error)));
@@ -57,6 +64,7 @@ export const withWriter = async <T>(server: Server, job: RowsJob, databases: rea
     return work({ query, transact: (statements) => transact(query, statements), clientOn: (node) => clientOf(server, node, primary, login) });
   };
   try {
+    await editAccounts(createWriter);
     return await withSession(dialect, primary, login, use);
   } finally {
     await editAccounts(dropWriter);

@@ -1,23 +1,37 @@
 // What the catalogue says about a table. The superuser asks, so nothing here reads a user's rows.
 import { type EngineNode, type RowsJob, RowsRefused } from '@holdfast/domain';
 import type { TableShape } from '../../kit/rows/dialect.js';
-import { errorCode, SQLSTATE, withSession } from '../sql.js';
+import { withSession } from '../sql.js';
+import { lacksDatabase } from './writer.js';
 
 const nameOf = (oid: string): string => `(select nspname || '.' || relname from pg_class x join pg_namespace y on y.oid = relnamespace where x.oid = ${oid})`;
 const columnOf = (table: string, number: string): string => `(select attname from pg_attribute where attrelid = ${table} and attnum = ${number})`;
 
+/** Any user who may create operators in a schema could add one there that fits a domain or a subtype better. */
+const equalityOf = (operator: string): string => {
+  const cast = (type: string): string => `case when oprnamespace = 'pg_catalog'::regnamespace then '' else '::' || format_type(${type}, -1) end`;
+  return `(select array[format('operator(%s.%s)', oprnamespace::regnamespace, oprname), ${cast('oprleft')}, ${cast('oprright')}] from pg_operator where oid = ${operator})`;
+};
+
 /** The primary key, or else the oldest unique index on plain columns without nulls. Each column comes with the index's own equality. */
 const KEY = `
   select k.attnum, k.place, (
-      select format('operator(%s.%s)', oprnamespace::regnamespace, oprname)
+      select ${equalityOf('amopopr')}
       from pg_opclass join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype and amopstrategy = 3
-        join pg_operator on pg_operator.oid = amopopr where pg_opclass.oid = k.class) as equals
+      where pg_opclass.oid = k.class) as equals
   from (
     select * from pg_index i where indrelid = (select oid from chosen) and indisunique and indisvalid and indpred is null and indexprs is null and not indisexclusion
       and not exists (select from pg_attribute where attrelid = indrelid and attnum = any (indkey[0:indnkeyatts - 1]) and (not attnotnull or attgenerated <> ''))
     order by indisprimary desc, indexrelid limit 1
   ) i, unnest(indkey[0:indnkeyatts - 1], indclass[0:]) with ordinality as k (attnum, class, place)`;
 
+/** The types of its columns, and those of which they are made. */
+const TYPES = `
+  select atttypid as id, attnum in (select attnum from key) as "isOfKey" from pg_attribute where attrelid = (select oid from chosen) and attnum > 0
+  union select part, "isOfKey" from types join pg_type t on t.oid = id, unnest(array[typbasetype, typelem]
+    || array(select atttypid from pg_attribute where attrelid = typrelid) || array(select rngsubtype from pg_range where t.oid in (rngtypid, rngmultitypid))) as part`;
+
+/** A type's owner can add a check or a cast at any time. Merely comparing would run it with the rights of the table's owner. */
 const OBSTACLE = `case
   when relkind not in ('r', 'p') then 'it is not a table.'
   when relkind = 'r' and exists (select from pg_inherits where inhparent = c.oid) then 'other tables inherit from it, as the chunks of a hypertable do.'
@@ -26,6 +40,12 @@ const OBSTACLE = `case
   when relforcerowsecurity then 'row security is forced on its owner, or was then.'
   when exists (select from pg_rewrite where ev_class = c.oid) then 'it has rules, which would rewrite the statements.'
   when exists (select from pg_roles where (rolsuper or rolreplication) and pg_has_role(relowner, oid, 'member')) then 'a superuser owns it.'
+  when pg_get_userbyid(relowner) ~ '^pg_' then 'a predefined role owns it.'
+  when exists (select from types join pg_type t on t.oid = id where "isOfKey" and not pg_has_role(typowner, relowner, 'member'))
+    then 'the type of its key belongs to another user, whose code would run as the table''s owner.'
+  when exists (select from types join pg_cast on casttarget = id and castsource = 'text'::regtype join pg_proc p on p.oid = castfunc
+      where not pg_has_role(proowner, relowner, 'member'))
+    then 'a cast from text to the type of a column would run another user''s function as the table''s owner.'
   end`;
 
 /** Sequences that count upwards, and that its columns own or have in their defaults. */
@@ -39,13 +59,14 @@ const PARTITIONS = 'select relid::oid from pg_partition_tree(c.oid)';
 
 const REFERENCES = `
   select ${nameOf('conrelid')} as table, conrelid::regclass::text as quoted, confdeltype in ('c', 'n', 'd') as cascades,
-    (select json_agg(array[${columnOf('conrelid', 'own')}, ${columnOf('confrelid', 'other')}]) from unnest(conkey, confkey) as k (own, other)) as columns
+    (select json_agg(json_build_array(${columnOf('conrelid', 'own')}, ${columnOf('confrelid', 'other')}, ${equalityOf('equals')}))
+      from unnest(conkey, confkey, conpfeqop) as k (own, other, equals)) as columns
   from pg_constraint where contype = 'f'
     and (confrelid = c.oid and (conparentid = 0 or c.relispartition) or conparentid = 0 and confrelid in (${PARTITIONS}))`;
 
 const COLUMNS = `
   select attname as name, format_type(atttypid, atttypmod) as type, attnotnull and not atthasdef and attidentity = '' as "isRequired",
-    attidentity = 'a' as "isFixed", coalesce((select equals from key where key.attnum = a.attnum), '=') as equals,
+    attidentity = 'a' as "isFixed", (select equals from key where key.attnum = a.attnum) as equals,
     case when attcollation = 0 then '' else 'collate ' || attcollation::regcollation end as collation
   from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '' order by attnum`;
 
@@ -53,10 +74,10 @@ const all = (query: string): string => `(select coalesce(json_agg(found), '[]') 
 
 /** A table without statistics counts as having a row in every 100 bytes. */
 const SHAPE = `
-  with chosen as (
+  with recursive chosen as (
     select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace
     where $1::text in (nspname || '.' || relname, case when nspname = 'public' then relname::text end) order by nspname = 'public' limit 1
-  ), key as (${KEY})
+  ), key as (${KEY}), types as (${TYPES})
   select ${nameOf('c.oid')} as name, c.oid::regclass::text as quoted, pg_get_userbyid(relowner)::text as owner, ${OBSTACLE} as obstacle, size.*,
     ${all(COLUMNS)} as columns, ${all(REFERENCES)} as references, ${all(SEQUENCES)} as sequences,
     array(select ${columnOf('c.oid', 'key.attnum')}::text from key order by place) as key,
@@ -75,7 +96,7 @@ export const describeTable = async ({ credentials, database }: RowsJob, server: 
       return (await session.query(SHAPE, [table]))[0] as TableShape | undefined;
     });
   } catch (error) {
-    if (errorCode(error) !== SQLSTATE.undefinedDatabase) throw error;
+    if (!lacksDatabase(error)) throw error;
     return undefined;
   }
 };

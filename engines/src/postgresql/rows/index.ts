@@ -1,27 +1,32 @@
 // How PostgreSQL gives rows back.
-import { createHash } from 'node:crypto';
-import { type PasswordLogin, type PastCopy, type RowRestorer, type RowsJob, RowsRefused } from '@holdfast/domain';
+import { type PastCopy, type RowRestorer, type RowsJob, RowsRefused } from '@holdfast/domain';
 import { type Column, type Definition, type RowsSql, StatementFailed, type TableShape } from '../../kit/rows/dialect.js';
 import { rowRestorer } from '../../kit/rows/index.js';
 import { listed } from '../../kit/rows/table-plan.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
-import { quoteIdentifier, quoteLiteral } from '../sql.js';
-import { userOf } from '../users.js';
+import { inEachDatabase, quoteIdentifier, quoteLiteral } from '../sql.js';
 import { describeTable, surroundingsOf } from './catalog.js';
-import { asSuperuser, clientOf, connectionOf, dropWriter, withWriter } from './writer.js';
+import { readerLogin } from './readers.js';
+import { dropSchemas, revoking, schemaOf } from './stages.js';
+import { asSuperuser, clientOf, connectionOf, dropFormerWriters, dropWriter, firing, withWriter } from './writer.js';
 
 const ofTable = ({ name }: Column): string => `t.${quoteIdentifier(name)}`;
 
 /** `format` calls only a type's output function, where a cast could call a user's. IS NULL would also hold for a row of nulls. */
 const encodeColumn = (column: Column, bytesMax: number | undefined): string => {
-  const bytes = `convert_to(pg_catalog.format('%s', ${ofTable(column)}), getdatabaseencoding())`;
+  // Most keys are integers, and a scan encodes every key.
+  if (['smallint', 'integer', 'bigint'].includes(column.type)) return `coalesce('x' || encode(textsend(${ofTable(column)}::text), 'hex'), '')`;
+  const bytes = `convert_to(format('%s', ${ofTable(column)}), getdatabaseencoding())`;
   const cut = bytesMax === undefined ? bytes : `substr(${bytes}, 1, ${bytesMax})`;
-  return `case when pg_catalog.num_nulls(${ofTable(column)}) = 1 then '' else 'x' || encode(${cut}, 'hex') end`;
+  return `case when num_nulls(${ofTable(column)}) = 1 then '' else 'x' || encode(${cut}, 'hex') end`;
 };
 
 const SQL: RowsSql = {
   quote: quoteIdentifier,
-  encode: (columns, bytesMax) => `pg_catalog.array_to_string(array[${columns.map((column) => encodeColumn(column, bytesMax)).join(', ')}], ',')`,
+  encode: (columns, bytesMax) => {
+    const fields = columns.map((column) => encodeColumn(column, bytesMax)).join(', ');
+    return columns.length === 1 ? fields : `array_to_string(array[${fields}], ',')`;
+  },
   field: (encoded, position) => `split_part(${encoded}, ',', ${position})`,
   decode: ({ type, collation = '' }, field) => `convert_from(decode(substr(nullif(${field}, ''), 2), 'hex'), getdatabaseencoding())::${type} ${collation}`,
   hash: (columns) => `md5(row(${columns.map(ofTable).join(', ')})::text)`,
@@ -30,17 +35,11 @@ const SQL: RowsSql = {
   lookUp: 'join',
   upsert: (column) => `on conflict (id) do update set ${column} = excluded.${column}`,
   overriding: 'overriding system value',
+  firing,
   update: (table, stage, assignments, where) =>
     `update ${table} set ${assignments.map((pair) => pair.join(' = ')).join(', ')} from ${stage} as s where ${where}`,
   delete: (table, stage, where) => `delete from ${table} using ${stage} as s where ${where}`,
 };
-
-/** Each owner has a schema of its own, so that it can dump its rows, and no other user can put a view in their place. */
-const schemaOf = ({ id }: RowsJob, { owner }: TableShape): string => `holdfast_rows_${id}_${createHash('sha256').update(owner).digest('hex').slice(0, 6)}`;
-
-/** The copy admits only these two besides the superuser. */
-const readerLogin = ({ credentials }: RowsJob, { owner }: TableShape): PasswordLogin =>
-  (owner === credentials.application.user ? undefined : userOf(credentials, 'administrator')) ?? credentials.application;
 
 /** Between a look at a sequence and `setval`, clients could draw past a value that is this near. It is reached with `nextval`. */
 const NEAR_VALUES = 100_000;
@@ -53,29 +52,20 @@ const advancing = ({ quoted, lastValue }: TableShape['sequences'][number]): stri
   return `do ${quoteLiteral(body)}`;
 };
 
-/** Takes back what default privileges have granted on a new table and its own sequences. A dump's grants assume that there are none. */
-const revoking = ({ quoted }: TableShape): string => {
-  const table = `${quoteLiteral(quoted)}::regclass`;
-  const body = `declare command text; begin
-    for command in select distinct format('revoke all on %s from %s', c.oid::regclass, case when grantee = 0 then 'public' else grantee::regrole::text end)
-      from pg_class c, aclexplode(relacl) where grantee <> relowner and (c.oid = ${table} or relkind = 'S' and c.oid in (
-        select objid from pg_depend where classid = 'pg_class'::regclass and refclassid = 'pg_class'::regclass and refobjid = ${table}))
-    loop execute command; end loop; end`;
-  return `do ${quoteLiteral(body)}`;
-};
-
 export const postgresqlRows = (server: Server): RowRestorer =>
   rowRestorer({
     sql: SQL,
     describe: describeTable,
     define: (job, copy, table) => defineTable(server, job, copy, table),
-    readerOf: (job, copy, table) => clientOf(server, copy.server, copy.server, readerLogin(job, table), job.database),
-    withWriter: (job, table, work) => withWriter(server, job, table, work),
-    stageOf: (job, table, position) => `${schemaOf(job, table)}.table_${position}`,
-    makeStage: async (job, writer, table, stage, columns) => {
-      await asSuperuser(job, (session) => session.query(`create schema if not exists ${schemaOf(job, table)} authorization ${quoteIdentifier(table.owner)}`));
-      await writer.transact([`drop table if exists ${stage}`, `create table ${stage} (${columns('text')}) using heap`]);
+    readerOf: async (job, copy, table) => clientOf(server, copy.server, copy.server, await readerLogin(job, copy, table), job.database),
+    actsAs: async (job, owner, other) => {
+      const membership = `select from pg_roles r, pg_roles o where r.rolname = $1 and o.rolname = $2 and pg_has_role(r.oid, o.oid, 'member')`;
+      return (await asSuperuser(job, (session) => session.query(membership, [owner, other]))).length > 0;
     },
+    withWriter: (job, table, work, stage) => withWriter(server, job, table, work, stage),
+    stageOf: (job, table, position) => `${schemaOf(job, table)}.table_${position}`,
+    makeStage: (_, writer, stage, columns) =>
+      writer.transact([`drop table if exists ${stage}`, `create table ${stage} (${columns('text')}) using heap`, revoking(stage)]),
     advance: async (writer, sequence) => void (await writer.query(advancing(sequence))),
     dropIfEmpty: async (writer, { quoted }) => {
       const body = `begin if exists (select from ${quoted}) then return; end if;
@@ -87,13 +77,9 @@ export const postgresqlRows = (server: Server): RowRestorer =>
     },
     discard: async (job) => {
       await asSuperuser({ ...job, database: 'postgres' }, dropWriter);
-      await asSuperuser(job, async (session) => {
-        const schemas = await session.query<{ name: string }>(
-          `select nspname as name from pg_namespace where nspname ~ '^holdfast_rows_[0-9a-f]{12}_[0-9a-f]{6}$'`,
-        );
-        for (const { name } of schemas) await session.query(`drop schema if exists ${name} cascade`);
-      }).catch((error: unknown) => {
-        if (!(error instanceof RowsRefused) || error.code !== 'no-such-database') throw error;
+      await inEachDatabase(job.primary, job.credentials.superuser, async (session) => {
+        await dropSchemas(session);
+        await dropFormerWriters(session);
       });
     },
   });
@@ -103,9 +89,10 @@ const LATE_ENTRIES = ['TRIGGER', 'POLICY', 'ACL', 'COMMENT'];
 /** All that a command's result can hold. */
 const DUMP_CHARACTERS_MAX = 1_000_000;
 
-const defineTable = async (server: Server, job: RowsJob, { server: copy }: PastCopy, table: TableShape): Promise<Definition> => {
+const defineTable = async (server: Server, job: RowsJob, past: PastCopy, table: TableShape): Promise<Definition> => {
+  const { server: copy } = past;
   const views = await surroundingsOf(job, copy, table);
-  const { user, password } = readerLogin(job, table);
+  const { user, password } = await readerLogin(job, past, table);
   const options = ['--schema-only', '--no-owner', '--no-publications', '--no-password', '--encoding=UTF8', `--table=${table.quoted}`];
   const { stdout } = await copy.machine.run({
     argv: [await server.program(copy, 'pg_dump'), ...options, `--dbname=${connectionOf(copy, copy, user, job.database)}`],
@@ -121,9 +108,10 @@ const defineTable = async (server: Server, job: RowsJob, { server: copy }: PastC
     parts.filter((_, at) => at % 2 === 1 && LATE_ENTRIES.includes(parts[at - 1] ?? '') === isLate).map((text) => `${text}\n`);
   return {
     // One transaction, so no client meets the table with wider rights than it had, or draws the key of a row that is still to come.
+    // A dump's grants assume that there are no default privileges.
     beforeRows: [
       ...['set local search_path = pg_catalog', 'set local default_table_access_method = heap'],
-      ...[...entries(false), revoking(table), ...table.sequences.map(advancing)],
+      ...[...entries(false), revoking(table.quoted), ...table.sequences.map(advancing)],
     ],
     afterRows: entries(true),
     notes: views.length === 0 ? [] : [`Views that were dropped with ${table.name} are not made again: ${listed(views)}.`],
