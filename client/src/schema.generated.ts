@@ -7101,7 +7101,7 @@ export interface components {
                          * @description Why the last restore or undo has skipped it.
                          * @enum {string}
                          */
-                        problem?: "written-since" | "duplicate" | "foreign-key" | "referenced" | "refused" | "locked";
+                        problem?: "written-since" | "duplicate" | "foreign-key" | "referenced" | "refused" | "locked" | "other-parent";
                     }[];
                 }[];
                 /** Format: date-time */

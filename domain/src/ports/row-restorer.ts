@@ -10,8 +10,11 @@ import type { EngineCredentials, EngineNode } from './engine.js';
 export const ROW_KINDS = ['missing', 'changed', 'conflict', 'later'] as const;
 export type RowKind = (typeof ROW_KINDS)[number];
 
-/** Why a row was left as it is. `refused`: by a check or a trigger. `referenced`: deleting it would change other rows. */
-export const ROW_PROBLEMS = ['written-since', 'duplicate', 'foreign-key', 'referenced', 'refused', 'locked'] as const;
+/**
+ * Why a row was left as it is. `refused`: by a check or a trigger. `referenced`: deleting it would change other rows.
+ * `other-parent`: the row that has its parent's key today may be another one.
+ */
+export const ROW_PROBLEMS = ['written-since', 'duplicate', 'foreign-key', 'referenced', 'refused', 'locked', 'other-parent'] as const;
 export type RowProblem = (typeof ROW_PROBLEMS)[number];
 
 /** The differing rows of a table. Those that were `restored` or `skipped` still count under their kind. */
@@ -44,6 +47,8 @@ export interface TableSurvey {
   readonly counts: RowCounts;
   /** Skipped rows first, then conflicts. */
   readonly samples: readonly SampleRow[];
+  /** Replace the table's. */
+  readonly notes?: readonly string[];
 }
 
 export interface RowsJob {

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import { createHash } from 'node:crypto';
 import type { PastCopy, RowsJob, StagedTable } from '@holdfast/domain';
+import { ENGINE_DRIVERS } from '@holdfast/engines/drivers';
 import { RowsScene } from './rows.scene.js';
 
 const [software, version] = (process.env['HOLDFAST_TEST_ROWS'] ?? 'postgresql-18').split('-') as [string, string];
@@ -20,13 +21,25 @@ const failing = (signature: string, type: string): string =>
 
 const fillPostgresql = async (): Promise<void> => {
   await asSuperuser(
-    ...['create role tenant admin admin', 'create role hr admin admin', 'grant create on schema public to tenant, hr', 'create extension citext', 'create database second'],
+    ...[
+      'create role tenant admin admin',
+      'create role hr admin admin',
+      'grant create on schema public to tenant, hr',
+      'create extension citext',
+      'create database second',
+    ],
     ...['create database closed', `grant create on database second to ${app}`],
   );
   await run(...simple('plain'), ...simple('"a\\b:c!ä"'), ...simple('shared'), 'create domain code as int', `create type level as enum ('low')`);
-  await run(...simple('parents', 'citext'), `insert into parents values ('Abc', 'x')`, 'create table children (id citext references parents on delete cascade)');
+  await run(
+    ...simple('parents', 'citext'),
+    `insert into parents values ('Abc', 'x')`,
+    'create table children (id citext references parents on delete cascade)',
+  );
   await run('create domain word as citext', ...simple('words', 'word'));
   await as('hr', ...simple('salaries'), ...simple('handed'), ...simple('taken'), ...simple('overloaded'), ...simple('coded', 'code'));
+  await run(...simple('referred'), 'grant references on referred to hr');
+  await as('hr', 'create table referring (id int references referred on delete cascade)');
   await as('hr', 'create table levels (id int primary key, level level)');
   await as(
     'tenant',
@@ -46,7 +59,11 @@ const fillPostgresql = async (): Promise<void> => {
 
 const fillMysql = async (): Promise<void> => {
   await run(...simple('plain'), ...simple('watched'), 'create table rights (name varchar(30))');
-  await asSuperuser('create database second', ...simple('second.plain'), `create table second.child (id int, foreign key (id) references ${database}.watched (id) on delete cascade)`);
+  await asSuperuser(
+    'create database second',
+    ...simple('second.plain'),
+    `create table second.child (id int, foreign key (id) references ${database}.watched (id) on delete cascade)`,
+  );
 };
 
 let before: string;
@@ -168,6 +185,19 @@ if (isPostgresql) {
     expect(await as('heir', 'select count(*) from handed')).toEqual(['2']);
   });
 
+  it('warns of a referring table that the owner cannot read, and refuses the undo before it writes', async () => {
+    await run('delete from referred', 'delete from shared');
+    const job = scene.job();
+    const tables = await rows.compare(job, copy, ['referred', 'shared']);
+    expect(tables[0]?.notes).toContainEqual(expect.stringMatching(/cannot be undone.*public.referring/));
+    await rows.restore(job, tables, 'keep');
+    await expect(rows.undo(job, tables)).rejects.toMatchObject({ code: 'table-not-supported', message: expect.stringContaining('public.referring') });
+    expect(await run('select count(*) from shared')).toEqual(['2']);
+    await as('hr', `grant select on referring to ${app}`);
+    await rows.undo(job, tables);
+    expect(await run('select count(*) from referred')).toEqual(['0']);
+  });
+
   it('grants nobody the rows that it sets aside', async () => {
     await run('alter default privileges grant all on schemas to tenant', 'alter default privileges grant all on tables to tenant, public');
     const stage = stageOf((await compare('shared'))[1]);
@@ -188,6 +218,12 @@ if (isPostgresql) {
     expect(await leftIn(database)).toEqual([]);
   });
 } else {
+  it('lists the database of the stage as protected', async () => {
+    const [job] = await compare('plain');
+    const listed = await ENGINE_DRIVERS[software]?.[0]?.sql?.databases(scene.primary, credentials.superuser, { search: job.id, limit: 10 });
+    expect(listed).toMatchObject([{ isProtected: true }]);
+  });
+
   it('cannot write to the databases that foreign keys lead to', async () => {
     await asSuperuser(
       `create trigger noting after insert on watched for each row insert into rights

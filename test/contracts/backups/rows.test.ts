@@ -4,95 +4,12 @@ import type { EngineNode, PastCopy, RowCounts, RowsJob, StagedTable } from '@hol
 import { traitsOf } from '@holdfast/engines/specs';
 import { never } from '../engines/engine.harness.js';
 import { eventually } from '../machines/machine.harness.js';
+import { either, FIXTURE, ODD, simple, software, TYPES_READ, values, version } from './rows.fixture.js';
 import { RowsScene } from './rows.scene.js';
 
-const [software, version] = (process.env['HOLDFAST_TEST_ROWS'] ?? 'postgresql-18').split('-') as [string, string];
 const scene = new RowsScene(software, version);
 const { rows, engine, credentials, isPostgresql } = scene;
 const run = scene.run.bind(scene);
-const either = <T>(postgresql: T, mysql: T): T => (isPostgresql ? postgresql : mysql);
-const SERIAL = either('int generated always as identity', 'int auto_increment');
-const ODD = either('"odd ""name"".\\x"', '`odd "name".\\x`');
-const values = (count: number, row: (id: number) => string): string => Array.from({ length: count }, (_, at) => `(${row(at + 1)})`).join();
-const simple = (name: string, count = 3): string[] => [
-  `create table ${name} (id int primary key, note varchar(40))`,
-  `insert into ${name} values ${values(count, (id) => `${id}, 'old ${id}'`)}`,
-];
-
-const TYPES = either(
-  [
-    `create type mood as enum ('low', 'high')`,
-    'create type pair as (a int, b text)',
-    `create table ${ODD} (k text, n bigint, d timestamptz, f float4, g float8, m numeric, b bytea, j json, a text[], e mood, p pair, c char(3), y boolean, i interval,
-       twice numeric generated always as (m * 2) stored, primary key (k, n, d))`,
-    `insert into ${ODD} values ('', 9007199254740993, '2020-01-01 00:00:00.123456+02', 0.1234567, 1e-300, 1.10, '\\x00ff5c', '{"a":  1}', '{"x,y",NULL}', 'high', '(,)', 'a', true, '1 mon'),
-       (E'ä''\\\\\\n\\t😀', 9007199254740992, 'infinity', 'NaN', null, null, '', null, '{}', null, null, null, false, null)`,
-  ],
-  [
-    `create table ${ODD} (k varchar(20), n bigint unsigned, d datetime(6), f float, g double, m decimal(30, 2), b longblob, j json, l varchar(5) character set latin1,
-       e enum('low', 'high'), s set('a', 'b'), t timestamp(3) null, y bit(9), i time, p point, r year, twice decimal(31, 2) as (m * 2) stored, primary key (k, n, d))`,
-    `insert into ${ODD} (k, n, d, f, g, m, b, j, l, e, s, t, y, i, p, r) values
-       ('', 18446744073709551615, '2020-01-01 00:00:00.123456', 0.1234567, 1e-300, 1234567890123456789012.10, x'00ff5c', '{"a": "ü"}', 'é', 'high', 'a,b',
-        '2020-06-01 10:00:00.123', b'100000001', '-100:00:01', point(1, 2), 2001),
-       ('ä''\\\\\\n\\t😀', 18446744073709551614, '2020-01-01', null, null, null, '', null, '', null, '', null, null, null, null, null)`,
-  ],
-);
-const TYPES_READ = either(
-  `select t::text from ${ODD} t order by n`,
-  `select concat_ws('/', hex(k), n, d, f + 0e0, g, m, hex(b), j, hex(l), e, s, t, y + 0, i, hex(p), r, twice) from ${ODD} order by n`,
-);
-
-const TRIGGER = either(
-  [
-    `create function note_writer() returns trigger language plpgsql as $$ begin
-       if new.id = 2 and exists (select from writers) then raise 'no %', new.note; end if;
-       reset role; insert into writers select rolsuper::text from pg_roles where rolname = current_user; return new; end $$`,
-    'create trigger noting before insert on watched for each row execute function note_writer()',
-  ],
-  [
-    `create trigger noting before insert on watched for each row begin if new.id = 2 then signal sqlstate '45000' set message_text = new.note; end if; insert into writers values ('false'); end`,
-  ],
-);
-
-const FIXTURE = [
-  ...['plain', 'period', 'widened', 'retyped', 'renamed', 'demanding', 'altered_later', 'watched', 'locked', 'recreated'].flatMap((name) =>
-    simple(name, name === 'period' ? 6 : 3),
-  ),
-  ...simple('many', 5000),
-  'create table large (code varchar(20), id int, primary key (code, id))',
-  `insert into large select concat(a.note, '/', b.id), a.id from many a join many b on b.id <= 10`,
-  ...['create table keyless (id int)', 'insert into keyless values (1)', 'create table writers (is_superuser varchar(5))', ...TYPES, ...TRIGGER],
-  ...['create table mails (id int primary key, mail varchar(20) not null unique)', `insert into mails values (1, 'a'), (2, 'b')`],
-  `create table orders (id ${SERIAL} primary key, parent int, note varchar(10), foreign key (parent) references orders (id) on delete cascade)`,
-  'create table items (id int primary key, order_id int not null, foreign key (order_id) references orders (id) on delete cascade)',
-  ...[`insert into orders (note) values ${values(12, () => `'o'`)}`, 'update orders set parent = 9 where id = 1', 'insert into items values (1, 1), (2, 2)'],
-  `create table gone (id ${SERIAL} primary key, note varchar(10) default 'none', mail_id int, foreign key (mail_id) references mails (id))`,
-  ...['create index gone_note on gone (note)', `insert into gone (note) values ('a'), ('b')`],
-  `create table parted (id int primary key, note varchar(40)) partition by range (id)${either('', ' (partition low values less than (2), partition high values less than (9))')}`,
-  ...either(['create table low partition of parted for values from (0) to (2)', 'create table high partition of parted for values from (2) to (9)'], []),
-  `insert into parted values (1, 'low'), (2, 'high')`,
-  ...simple('guarded'),
-  ...either(
-    [
-      `create function shout() returns trigger language plpgsql as 'begin new.note := upper(new.note); return new; end'`,
-      ...['create trigger shouting before insert on guarded for each row execute function shout()', 'create view loud as select * from guarded'],
-      ...['alter table guarded enable row level security', 'create policy low_ids on guarded using (id < 2)', 'grant select on guarded to public'],
-    ],
-    ['create trigger shouting before insert on guarded for each row set new.note = upper(new.note)'],
-  ),
-  ...[`create table emptied (id ${SERIAL} primary key, note varchar(10))`, `insert into emptied (note) values ('a'), ('b'), ('x')`],
-  'delete from emptied where id = 3',
-  ...simple('rekeyed'),
-  ...either(
-    [
-      `create function rekey() returns trigger language plpgsql as 'begin if new.id = 2 then new.id := 20; end if; return new; end'`,
-      'create trigger rekeying before insert on rekeyed for each row execute function rekey()',
-    ],
-    ['create trigger rekeying before insert on rekeyed for each row set new.id = if(new.id = 2, 20, new.id)'],
-  ),
-  ...[`create table private (id ${SERIAL} primary key, note varchar(10))`, `insert into private (note) values ('a'), ('b')`],
-  ...either(['alter table private enable row level security', 'create table remarks (id int references high on delete cascade)'], []),
-];
 
 let before: string;
 let copy: PastCopy;
@@ -168,6 +85,71 @@ it('restores parents before children, names what cascaded, and deletes no later 
   await rows.undo(job, tables);
   expect([await all('orders'), await all('items'), await problemsOf(job, tables[1])]).toEqual([['2|null|o'], ['3|2'], ['2 referenced']]);
 });
+
+it('gives no row to a later parent that has taken the key of its own', async () => {
+  await run('delete from sold where id < 5', `update sold set sale_id = null`, 'delete from sales', `insert into sales values (1, 'mallory')`);
+  const [job, tables] = await compare('sold', 'sales');
+  await run(`insert into sales values (3, 'meanwhile')`);
+  await rows.restore(job, tables, 'keep');
+  expect([await all('sold'), await problemsOf(job, tables[0])]).toEqual([
+    ['2|2|b', '4|null|d', '5|null|e'],
+    ['1 other-parent', '3 other-parent'],
+  ]);
+  await rows.restore(job, tables, 'overwrite');
+  expect([await all('sold'), await problemsOf(job, tables[0])]).toEqual([['1|1|a', '2|2|b', '4|null|d', '5|1|e'], ['3 other-parent']]);
+});
+
+it('does not try a row of a chain again before its parent is back', async () => {
+  const superuser = await scene.connect(credentials.superuser);
+  const counter = either(`select xact_rollback from pg_stat_database where datname = current_database()`, `show global status like 'Com_rollback'`);
+  const rollbacks = async (): Promise<number> => Number((await superuser.ask(counter))[0]?.split('|').at(-1));
+  await run('update chain set next_id = null', 'delete from chain');
+  const [[job, tables], earlier] = [await compare('chain'), await rollbacks()];
+  await rows.restore(job, tables, 'keep');
+  expect((await all('chain')).length).toBe(40);
+  await rows.undo(job, tables);
+  expect(await all('chain')).toEqual([]);
+  expect((await rollbacks().finally(() => superuser.close())) - earlier).toBeLessThan(200);
+});
+
+it('says which rows a trigger has changed on their way back', async () => {
+  await run('delete from hashed');
+  const [job, tables] = await compare('hashed');
+  await rows.restore(job, tables, 'keep');
+  const first = await rows.survey(job, tables[0] as StagedTable);
+  const { notes, samples } = await rows.survey(job, { ...(tables[0] as StagedTable), ...first });
+  expect(notes).toEqual([expect.stringMatching(/^Triggers/), expect.stringMatching(/^Not as in the past.*: 1 restored row of/)]);
+  expect(samples.map(({ past, present }) => [past['note'], present?.['note']])).toEqual([
+    ['old 2', 'OLD 2'],
+    ['old 1', undefined],
+    ['old 3', undefined],
+  ]);
+});
+
+if (isPostgresql) {
+  it('restores rows that refer to each other through deferred keys, and undoes that', async () => {
+    await run('truncate teams, staff');
+    const [job, tables] = await compare('teams', 'staff');
+    await rows.restore(job, tables, 'keep');
+    expect([await all('teams'), await all('staff')]).toEqual([['1|1'], ['1|1', '2|1']]);
+    await rows.undo(job, tables);
+    expect([await all('teams'), await all('staff')]).toEqual([[], []]);
+  });
+
+  it('names the publications and statistics that a dropped table loses', async () => {
+    await run('drop table published');
+    expect((await compare('published'))[1][0]?.notes).toEqual([
+      expect.stringMatching(/publications.*: mine\./),
+      expect.stringMatching(/^Statistics.*both_columns/),
+    ]);
+  });
+}
+
+if (software === 'mariadb') {
+  it('names the columns whose sequences it does not move', async () => {
+    expect((await compare('drawn'))[1][0]?.notes).toEqual([expect.stringMatching(/^Sequences .* not moved.*: id\./)]);
+  });
+}
 
 it('skips a row whose unique value another row has taken', async () => {
   await run('delete from mails', `insert into mails values (3, 'a')`);
@@ -247,6 +229,17 @@ it('looks rows up by their key, whatever its collation and the table’s statist
   // The comparison's own scan may be counted late. A scan for each row would read 50 million.
   expect((await scanned().finally(() => superuser.close())) - earlier).toBeLessThan(150_000);
   expect(await countsOf(job, tables)).toEqual({ missing: 1000, restored: 1000 });
+});
+
+it('looks parents up among the staged rows by an index', async () => {
+  const reads = either('select sum(seq_tup_read) from pg_stat_user_tables', `show global status like 'Handler_read_rnd_next'`);
+  const scanned = async (): Promise<number> => Number((await scene.runAs(credentials.superuser, reads))[0]?.split('|').at(-1));
+  await run('delete from tails', 'delete from heads');
+  const [[job, tables], earlier] = [await compare('heads', 'tails'), await scanned()];
+  await rows.restore(job, tables, 'keep');
+  // A scan for each row would read 25 million.
+  expect((await scanned()) - earlier).toBeLessThan(1_000_000);
+  expect(await run('select count(*) from tails')).toEqual(['5000']);
 });
 
 it('gives rows back to the partitions of a table', async () => {

@@ -3,6 +3,7 @@ import { bytesInWords, CommandFailed, type EngineNode, type PastCopy, type RowsJ
 import { quoteForShell, readScript } from '@holdfast/infra/scripts';
 import { BACKUP_INSPECTION, COPY_TIMEOUT_MS, hasRoomBesideKept, INSPECTION } from '../kept-data.js';
 import type { Client, RowsDialect, TableShape, Writer } from './dialect.js';
+import { isLookedUp, notesOnParents } from './parents.js';
 import { ABSENT, byKey, ofRow, requireStaged, sameKey, stageColumns } from './stage.js';
 import { BY_HAND, isSameShape, matchShapes, notesOf, planOf, refuseObstacle, type TablePlan } from './table-plan.js';
 
@@ -13,8 +14,8 @@ const TOOL_TIMEOUT_MS = 60_000;
 const SORTED_ROW_BYTES = 200;
 /** A staged row is hexadecimal, and is written again when it is restored, both times also to the log. */
 const STAGED_COPIES = 6;
-/** Errors of the script's clients that come again: of data, syntax, logins, rights and limits. */
-const FINAL_ERRORS = /ERROR:? +(?:(?:22|42|54)\w{3}|1054|1064|1142|1153|1301|2020|1045)\b|too large|password authentication failed/;
+/** Errors of the script's clients that come again: of data, checks, syntax, logins, rights and limits. */
+const FINAL_ERRORS = /ERROR:? +(?:(?:22|42|54|P0)\w{3}|23514|1054|1064|1142|1153|1301|2020|1045)\b|too large|password authentication failed/;
 
 export const compareTables = async (dialect: RowsDialect, job: RowsJob, copy: PastCopy, names: readonly string[]): Promise<StagedTable[]> => {
   // Every refusal comes before the first scan.
@@ -32,9 +33,15 @@ export const compareTables = async (dialect: RowsDialect, job: RowsJob, copy: Pa
     if (!pairs.has(past.name)) pairs.set(past.name, { past, present, plan });
   }
   const staged: StagedTable[] = [];
+  const plans = [...pairs.values()].map(({ plan }) => plan);
   for (const [name, { past, present, plan }] of pairs) {
-    const { total, added } = await dialect.withWriter(job, plan.table, (writer) => stageTable(dialect, { job, copy, writer, past }, plan), 'new');
-    const notes = [...notesOf(past, present, [...pairs.keys()]), ...(plan.definition?.notes ?? [])];
+    const stage = async (writer: Writer): ReturnType<typeof stageTable> => {
+      const found = await stageTable(dialect, { job, copy, writer, past }, plan);
+      if (isLookedUp(plan, plans)) await writer.query(dialect.sql.indexKeys(plan.stage));
+      return found;
+    };
+    const { total, added } = await dialect.withWriter(job, plan.table, stage, 'new');
+    const notes = [...notesOf(past, present, [...pairs.keys()]), ...notesOnParents(plan, plans), ...(plan.definition?.notes ?? [])];
     staged.push({ name, isDropped: present === undefined, added, notes, details: { ...plan, total } satisfies TablePlan });
   }
   return staged;

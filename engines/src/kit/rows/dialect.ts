@@ -27,6 +27,8 @@ export interface Reference {
   readonly columns: readonly (readonly [referring: string, referred: string, equals?: Equality])[];
   /** Deleting a row deletes or changes the rows that refer to it. */
   readonly cascades: boolean;
+  /** The owner of the referred table cannot read all its rows. */
+  readonly isHidden?: boolean;
 }
 
 export interface TableShape {
@@ -45,6 +47,8 @@ export interface TableShape {
   /** Why its rows cannot be given back, as the end of a sentence. */
   readonly obstacle?: string | null;
   readonly triggers: readonly string[];
+  /** Sentences on what else people must know. */
+  readonly notes?: readonly string[];
   /** The tables that it refers to. */
   readonly parents: readonly string[];
   readonly references: readonly Reference[];
@@ -122,6 +126,8 @@ export interface RowsSql {
   readonly lookUp: string;
   /** The end of an INSERT that sets this column in rows whose `id` exists. */
   upsert(column: string): string;
+  /** A statement that indexes `row_key`. */
+  indexKeys(stage: string): string;
   /** What stands between an INSERT's columns and its query. */
   readonly overriding: string;
   /** Every statement that changes a user's table passes through this, since triggers run in it. Only for `transact`. */
@@ -159,5 +165,7 @@ export interface RowsDialect {
 
 /** The writer's account. */
 export const WRITER = 'holdfast_rows';
+/** Matches the databases of MySQL that hold stages. */
+export const STAGE_DATABASES = `^${WRITER}_[0-9a-f]{12}$`;
 /** The server ends the session of a worker that freezes within a transaction. */
 export const IDLE_SECONDS = 5;

@@ -2,13 +2,12 @@ import { type RowRestorer, RowsRefused } from '@holdfast/domain';
 import { compareTables, narrowTables } from './compare.js';
 import { type RowsDialect, StatementFailed } from './dialect.js';
 import { surveyTable } from './survey.js';
-import { planOf } from './table-plan.js';
 import { restoreTables, undoTables } from './write.js';
 
 export const rowRestorer = (dialect: RowsDialect): RowRestorer => ({
   compare: (job, copy, tables) => compareTables(dialect, job, copy, tables).catch(asRefusal),
   narrow: (job, copy, tables) => narrowTables(dialect, job, copy, tables).catch(asRefusal),
-  survey: (job, table) => surveyTable(dialect, job, planOf(table)).catch(asRefusal),
+  survey: (job, table) => surveyTable(dialect, job, table).catch(asRefusal),
   restore: (job, tables, conflicts) => restoreTables(dialect, job, tables, conflicts).catch(asRefusal),
   undo: (job, tables) => undoTables(dialect, job, tables).catch(asRefusal),
   discard: (job) => dialect.discard(job),

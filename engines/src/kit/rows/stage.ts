@@ -14,9 +14,10 @@ export const stageColumns = (text: string): string =>
   `id bigint primary key, row_key ${text}, past ${text}, former ${text}, past_hash varchar(32), seen_hash varchar(32), after_hash varchar(32),
    written_hash varchar(32), problem varchar(16)`;
 
-/** The RowKind of `s`. */
-export const KIND = `case when s.after_hash = s.past_hash then 'later' when s.after_hash <> s.seen_hash then 'conflict'
-  when s.seen_hash = ${ABSENT} then 'missing' when s.after_hash is null then 'conflict' else 'changed' end`;
+/** The RowKind of the staged row with this alias. */
+export const kindOf = (s: string): string => `case when ${s}.after_hash = ${s}.past_hash then 'later' when ${s}.after_hash <> ${s}.seen_hash then 'conflict'
+  when ${s}.seen_hash = ${ABSENT} then 'missing' when ${s}.after_hash is null then 'conflict' else 'changed' end`;
+export const KIND = kindOf('s');
 
 export const valueIn = (sql: RowsSql, encoded: string, columns: readonly Column[], column: Column): string =>
   sql.decode(column, sql.field(encoded, columns.findIndex(({ name }) => name === column.name) + 1));
@@ -30,12 +31,12 @@ export const equal = (left: string, right: string, equality?: Equality | null): 
 };
 
 /** The condition that `t` is the row that `s` is about. */
-export const sameKey = (sql: RowsSql, { key }: Pick<TablePlan, 'key'>): string =>
-  key.map((column) => equal(`t.${sql.quote(column.name)}`, valueIn(sql, 's.row_key', key, column), column.equals)).join(' and ');
+export const sameKey = (sql: RowsSql, { key }: Pick<TablePlan, 'key'>, s = 's'): string =>
+  key.map((column) => equal(`t.${sql.quote(column.name)}`, valueIn(sql, `${s}.row_key`, key, column), column.equals)).join(' and ');
 
 /** An expression of `t`, or null if the table lacks the row that `s` is about. */
-export const ofRow = (sql: RowsSql, plan: Pick<TablePlan, 'key' | 'table'>, expression: string): string =>
-  `(select ${expression} from ${byKey(plan.table)} where ${sameKey(sql, plan)})`;
+export const ofRow = (sql: RowsSql, plan: Pick<TablePlan, 'key' | 'table'>, expression: string, s = 's'): string =>
+  `(select ${expression} from ${byKey(plan.table)} where ${sameKey(sql, plan, s)})`;
 
 export const countStaged = async (writer: Writer, { stage }: TablePlan, where: string): Promise<number> =>
   Number((await writer.query(`select count(*) as n from ${stage} as s where ${where}`))[0]?.['n']);

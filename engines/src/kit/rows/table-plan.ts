@@ -11,6 +11,7 @@ export interface TablePlan {
   readonly key: readonly Column[];
   /** As they stood in the past. */
   readonly sequences: TableShape['sequences'];
+  readonly pastReferences: TableShape['references'];
   readonly definition?: Definition | undefined;
   readonly stage: string;
   /** The staged rows have the ids from 1 to this. */
@@ -33,7 +34,10 @@ export const refuseObstacle = ({ name, obstacle }: TableShape): void => {
 };
 
 /** Throws RowsRefused unless the past rows fit today's table. */
-export const matchShapes = (past: TableShape, present: TableShape | undefined): Pick<TablePlan, 'table' | 'columns' | 'key' | 'sequences'> => {
+export const matchShapes = (
+  past: TableShape,
+  present: TableShape | undefined,
+): Pick<TablePlan, 'table' | 'columns' | 'key' | 'sequences' | 'pastReferences'> => {
   const table = present ?? past;
   for (const shape of [table, past]) refuseObstacle(shape);
   if (past.key.length === 0) {
@@ -46,7 +50,7 @@ export const matchShapes = (past: TableShape, present: TableShape | undefined): 
   if (change !== undefined) throw new RowsRefused('schema-changed', `${table.name} has changed since: ${change}. ${BY_HAND}`);
   const columns = without(table.columns, without(table.columns, past.columns));
   const sequences = past.sequences.filter(({ quoted }) => table.sequences.some((each) => each.quoted === quoted));
-  return { table, columns, key: table.key.flatMap((name) => columns.filter((column) => column.name === name)), sequences };
+  return { table, columns, key: table.key.flatMap((name) => columns.filter((column) => column.name === name)), sequences, pastReferences: past.references };
 };
 
 const changeThatMatters = (past: TableShape, present: TableShape): string | undefined => {
@@ -60,9 +64,12 @@ const changeThatMatters = (past: TableShape, present: TableShape): string | unde
   return required.length > 0 ? `${listed(namesOf(required))} is new, needs a value, and has no default` : undefined;
 };
 
+/** The tables that an undo must read before it deletes a row, and cannot. */
+export const hiddenFrom = ({ references }: TableShape): string[] => references.flatMap(({ table, cascades, isHidden }) => (cascades && isHidden ? table : []));
+
 /** @param compared the names of all tables of the comparison */
 export const notesOf = (past: TableShape, present: TableShape | undefined, compared: readonly string[]): string[] => {
-  const { name, columns, triggers, parents } = present ?? past;
+  const { name, owner, columns, triggers, parents, notes = [] } = present ?? past;
   const others = (names: readonly string[]): string[] => [...new Set(names)].filter((other) => !compared.includes(other));
   const note = (names: readonly string[], sentence: (names: string) => string): string[] => (names.length === 0 ? [] : [sentence(listed(names))]);
   const referring = past.references.filter(({ cascades }) => cascades || present === undefined).map(({ table }) => table);
@@ -76,6 +83,8 @@ export const notesOf = (past: TableShape, present: TableShape | undefined, compa
         ? `Deleting rows of ${name} also deletes or changes rows of ${names}. Compare those too.`
         : `Foreign keys from ${names} to ${name} are not made again.`,
     ),
+    ...note(present ? hiddenFrom(present) : [], (names) => `A restore of missing rows of ${name} cannot be undone until ${owner} may read all of ${names}.`),
+    ...notes,
   ];
 };
 

@@ -5,13 +5,14 @@ import { listed } from '../../kit/rows/table-plan.js';
 import { SYSTEM_SCHEMAS } from '../accounts.js';
 import type { Dialect, Row, Session } from '../dialect.js';
 import { cell, groupBy, quoted } from '../migration/servers.js';
-import { withSession } from '../session.js';
+import { errorCode, withSession } from '../session.js';
 
 const OF_TABLE = 'TABLE_SCHEMA = ? AND TABLE_NAME = ?';
 
 const COLUMNS = `
   SELECT COLUMN_NAME AS name, COLUMN_TYPE AS type, CHARACTER_SET_NAME AS charset, COLLATION_NAME AS collated,
-    IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL AND EXTRA NOT LIKE '%auto_increment%' AS required, EXTRA LIKE '%auto_increment%' AS counts
+    IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL AND EXTRA NOT LIKE '%auto_increment%' AS required, EXTRA LIKE '%auto_increment%' AS counts,
+    COLUMN_DEFAULT LIKE '%nextval(%' AS drawn
   FROM information_schema.COLUMNS WHERE ${OF_TABLE} AND COALESCE(GENERATION_EXPRESSION, '') = '' ORDER BY ORDINAL_POSITION`;
 
 const UNIQUE_INDEXES = `
@@ -40,7 +41,10 @@ export const describeTable = (dialect: Dialect, job: RowsJob, server: EngineNode
   withSession(dialect, server, job.credentials.superuser, (session) => readShape(session, job.database, name), TIMEOUT);
 
 const readShape = async (session: Session, database: string, asked: string): Promise<MysqlShape | undefined> => {
-  const [table] = await session.query(TABLE, [database, asked]);
+  const [table] = await session.query(TABLE, [database, asked]).catch((error: unknown) => {
+    if (!['ER_WRONG_DB_NAME', 'ER_WRONG_TABLE_NAME'].includes(errorCode(error))) throw error;
+    return [];
+  });
   if (table === undefined) return undefined;
   const name = cell(table, 'name');
   const ask = (sql: string): Promise<readonly Row[]> => session.query(sql, [database, name]);
@@ -52,6 +56,7 @@ const readShape = async (session: Session, database: string, asked: string): Pro
     type: `${cell(row, 'type')}${row['charset'] ? ` CHARACTER SET ${row['charset']} COLLATE ${cell(row, 'collated')}` : ''}`,
     isRequired: row['required'] === '1',
   }));
+  const drawn = listing.filter((row) => row['drawn'] === '1').map((row) => cell(row, 'name'));
   const isPlain = (part: Row): boolean => part['nullable'] !== 'YES' && columns.some((column) => column.name === part['part']);
   const key = [...groupBy(await ask(UNIQUE_INDEXES), (row) => cell(row, 'name')).values()].find((parts) => parts.every(isPlain)) ?? [];
   const [parents, referring] = [await ask(PARENTS), await ask(REFERENCES)];
@@ -72,6 +77,7 @@ const readShape = async (session: Session, database: string, asked: string): Pro
     bytes: Number(table['bytes']),
     obstacle: obstacleOf(database, table),
     triggers: (await ask(TRIGGERS)).map((row) => cell(row, 'name')),
+    notes: drawn.length === 0 ? [] : [`Sequences of ${name} are not moved, so set any that has restarted with SETVAL. They fill: ${listed(drawn)}.`],
     parents: parents.map(nameOf),
     references,
     sequences: counts ? [{ quoted: quoted(database, name), lastValue: String(await lastValueOf(session, quoted(database, name))) }] : [],

@@ -1,6 +1,6 @@
 // How MySQL and MariaDB give rows back. Their triggers run as their definers.
 import type { RowRestorer } from '@holdfast/domain';
-import { type Column, type RowsSql, StatementFailed, WRITER } from '../../kit/rows/dialect.js';
+import { type Column, type RowsSql, STAGE_DATABASES, StatementFailed } from '../../kit/rows/dialect.js';
 import { rowRestorer } from '../../kit/rows/index.js';
 import type { Dialect } from '../dialect.js';
 import { cell, quoted } from '../migration/servers.js';
@@ -47,6 +47,7 @@ const sqlOf = ({ software }: Dialect): RowsSql => ({
   rowWord: software === 'mysql' ? 'ROW' : '',
   lookUp: 'STRAIGHT_JOIN',
   upsert: (column) => `ON DUPLICATE KEY UPDATE ${column} = VALUES(${column})`,
+  indexKeys: (stage) => `ALTER TABLE ${stage} ADD INDEX (row_key(255))`,
   overriding: '',
   firing: (statement) => statement,
   update: (table, stage, assignments, where) =>
@@ -66,7 +67,9 @@ export const mysqlRows = (dialect: Dialect): RowRestorer => {
     // Reading a table calls no function of a user.
     readerOf: (job, copy) => clientOf(server, copy.server, copy.server, job.credentials.superuser),
     withWriter: (job, table, work) =>
-      withWriter(server, job, { written: [job.database, stageDatabaseOf(job)], related: (table as MysqlShape).databases }, (writer) => requireDatabase(writer, job).then(() => work(writer))),
+      withWriter(server, job, { written: [job.database, stageDatabaseOf(job)], related: (table as MysqlShape).databases }, (writer) =>
+        requireDatabase(writer, job).then(() => work(writer)),
+      ),
     stageOf: (job, _, position) => `${stageDatabaseOf(job)}.table_${position}`,
     makeStage: async (job, writer, stage, columns) => {
       await writer.query(`CREATE DATABASE IF NOT EXISTS ${stageDatabaseOf(job)}`);
@@ -87,7 +90,7 @@ export const mysqlRows = (dialect: Dialect): RowRestorer => {
       });
     },
     discard: async (job) => {
-      const listing = `SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA WHERE SCHEMA_NAME REGEXP '^${WRITER}_[0-9a-f]{12}$'`;
+      const listing = `SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA WHERE SCHEMA_NAME REGEXP '${STAGE_DATABASES}'`;
       const names = (await withSession(dialect, job.primary, job.credentials.superuser, (session) => session.query(listing))).map((row) => cell(row, 'name'));
       await withWriter(server, job, { written: names, related: [] }, async (writer) => {
         for (const name of names) await writer.query(`DROP DATABASE IF EXISTS ${name}`);

@@ -1,6 +1,7 @@
 // What the catalogue says about a table. The superuser asks, so nothing here reads a user's rows.
 import { type EngineNode, type RowsJob, RowsRefused } from '@holdfast/domain';
 import type { TableShape } from '../../kit/rows/dialect.js';
+import { listed } from '../../kit/rows/table-plan.js';
 import { withSession } from '../sql.js';
 import { lacksDatabase } from './writer.js';
 
@@ -59,6 +60,9 @@ const PARTITIONS = 'select relid::oid from pg_partition_tree(c.oid)';
 
 const REFERENCES = `
   select ${nameOf('conrelid')} as table, conrelid::regclass::text as quoted, confdeltype in ('c', 'n', 'd') as cascades,
+    (select not has_table_privilege(c.relowner, r.oid, 'select') or not has_schema_privilege(c.relowner, r.relnamespace, 'usage')
+        or r.relrowsecurity and (r.relforcerowsecurity or not pg_has_role(c.relowner, r.relowner, 'usage')) and not (select rolbypassrls from pg_roles where oid = c.relowner)
+      from pg_class r where r.oid = conrelid) as "isHidden",
     (select json_agg(json_build_array(${columnOf('conrelid', 'own')}, ${columnOf('confrelid', 'other')}, ${equalityOf('equals')}))
       from unnest(conkey, confkey, conpfeqop) as k (own, other, equals)) as columns
   from pg_constraint where contype = 'f'
@@ -101,7 +105,7 @@ export const describeTable = async ({ credentials, database }: RowsJob, server: 
   }
 };
 
-/** Returns the views that depend on a table, which were dropped with it. Throws RowsRefused if it cannot be made alone. */
+/** Returns sentences on what was dropped with a table, and is not made again. Throws RowsRefused if it cannot be made alone. */
 export const surroundingsOf = ({ credentials, database }: RowsJob, server: EngineNode, { name, quoted }: TableShape): Promise<string[]> =>
   withSession(server, { ...credentials.superuser, database }, async (session) => {
     const isOfTree = `oid = $1::regclass and (relkind = 'p' or exists (select from pg_inherits where inhrelid = oid))`;
@@ -109,10 +113,20 @@ export const surroundingsOf = ({ credentials, database }: RowsJob, server: Engin
       const remedy = 'Create it empty, and compare it again.';
       throw new RowsRefused('table-not-supported', `${name} was partitioned, a partition or inherited columns, so Holdfast cannot make it again. ${remedy}`);
     }
-    const views = await session.query<{ name: string }>(
-      `select distinct ${nameOf('ev_class')} as name from pg_depend join pg_rewrite on classid = 'pg_rewrite'::regclass and objid = pg_rewrite.oid
-       where refclassid = 'pg_class'::regclass and refobjid = $1::regclass`,
-      [quoted],
-    );
-    return views.map((view) => view.name);
+    const note = async (sentence: string, query: string): Promise<string[]> => {
+      const names = (await session.query<{ name: string }>(`${query} = $1::regclass order by 1`, [quoted])).map((row) => row.name);
+      return names.length === 0 ? [] : [`${sentence}: ${listed(names)}.`];
+    };
+    return [
+      ...(await note(
+        `Views that were dropped with ${name} are not made again`,
+        `select distinct ${nameOf('ev_class')} as name from pg_depend join pg_rewrite on classid = 'pg_rewrite'::regclass and objid = pg_rewrite.oid
+         where refclassid = 'pg_class'::regclass and refobjid`,
+      )),
+      ...(await note(
+        `Consumers get no change of ${name} until you add it to these publications again`,
+        'select pubname as name from pg_publication p join pg_publication_rel on prpubid = p.oid where prrelid',
+      )),
+      ...(await note(`Statistics objects of ${name} are not made again`, 'select stxname as name from pg_statistic_ext where stxrelid')),
+    ];
   });

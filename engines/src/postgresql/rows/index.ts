@@ -2,7 +2,6 @@
 import { type PastCopy, type RowRestorer, type RowsJob, RowsRefused } from '@holdfast/domain';
 import { type Column, type Definition, type RowsSql, StatementFailed, type TableShape } from '../../kit/rows/dialect.js';
 import { rowRestorer } from '../../kit/rows/index.js';
-import { listed } from '../../kit/rows/table-plan.js';
 import { type Server, TOOL_TIMEOUT_MS } from '../server.js';
 import { inEachDatabase, quoteIdentifier, quoteLiteral } from '../sql.js';
 import { describeTable, surroundingsOf } from './catalog.js';
@@ -34,6 +33,7 @@ const SQL: RowsSql = {
   rowWord: '',
   lookUp: 'join',
   upsert: (column) => `on conflict (id) do update set ${column} = excluded.${column}`,
+  indexKeys: (stage) => `create index on ${stage} using hash (row_key)`,
   overriding: 'overriding system value',
   firing,
   update: (table, stage, assignments, where) =>
@@ -91,7 +91,7 @@ const DUMP_CHARACTERS_MAX = 1_000_000;
 
 const defineTable = async (server: Server, job: RowsJob, past: PastCopy, table: TableShape): Promise<Definition> => {
   const { server: copy } = past;
-  const views = await surroundingsOf(job, copy, table);
+  const notes = await surroundingsOf(job, copy, table);
   const { user, password } = await readerLogin(job, past, table);
   const options = ['--schema-only', '--no-owner', '--no-publications', '--no-password', '--encoding=UTF8', `--table=${table.quoted}`];
   const { stdout } = await copy.machine.run({
@@ -114,6 +114,6 @@ const defineTable = async (server: Server, job: RowsJob, past: PastCopy, table: 
       ...[...entries(false), revoking(table.quoted), ...table.sequences.map(advancing)],
     ],
     afterRows: entries(true),
-    notes: views.length === 0 ? [] : [`Views that were dropped with ${table.name} are not made again: ${listed(views)}.`],
+    notes,
   };
 };

@@ -28,7 +28,8 @@ export const prepareReaders = async (machine: Machine, folder: string): Promise<
 
 export const readerLogin = async ({ credentials }: RowsJob, copy: PastCopy, { owner }: TableShape): Promise<PasswordLogin> => {
   const password = await readIfThere(copy.server.machine, `${folderOf(copy)}/${PASSWORD_FILE}`);
-  if (password === undefined) throw new RowsRefused('no-inspection', 'The read-only copy has no logins for comparisons. End the inspection, and start it again.');
+  if (password === undefined)
+    throw new RowsRefused('no-inspection', 'The read-only copy has no logins for comparisons. End the inspection, and start it again.');
   const { id } = await withSession(copy.server, credentials.superuser, (session) =>
     oneRow<{ id: string }>(session, 'select oid::text as id from pg_roles where rolname = $1', [owner]),
   );

@@ -6,7 +6,8 @@ import { comparisonLost } from '../../kit/rows/stage.js';
 import { quoteIdentifier, quoteLiteral, type Session } from '../sql.js';
 
 /** Each owner has a schema of its own, so that it can dump its rows, and no other user can put a view in their place. */
-export const schemaOf = ({ id }: RowsJob, { owner }: TableShape): string => `holdfast_rows_${id}_${createHash('sha256').update(owner).digest('hex').slice(0, 6)}`;
+export const schemaOf = ({ id }: RowsJob, { owner }: TableShape): string =>
+  `holdfast_rows_${id}_${createHash('sha256').update(owner).digest('hex').slice(0, 6)}`;
 
 /** A statement that takes back all grants to others. @param objects a query for `object`, as REVOKE names it, `acl` and `owner` */
 const revokingOn = (objects: string): string => {
@@ -31,10 +32,15 @@ export const requireSchema = async (superuser: Session, job: RowsJob, table: Tab
   if (stage === 'new') await superuser.query(`create schema if not exists ${schema} authorization ${quoteIdentifier(table.owner)}; ${revokingOn(found)}`);
   if ((await superuser.query(`${found} and pg_get_userbyid(nspowner) = $1`, [table.owner])).length > 0) return;
   if (stage !== 'new') throw comparisonLost(table);
-  throw new RowsRefused('cannot-compare-rows', `Another user has made the schema ${schema}, which is for rows of ${table.name}. Find out who, and compare again.`);
+  throw new RowsRefused(
+    'cannot-compare-rows',
+    `Another user has made the schema ${schema}, which is for rows of ${table.name}. Find out who, and compare again.`,
+  );
 };
 
 export const dropSchemas = async (superuser: Session): Promise<void> => {
-  const schemas = await superuser.query<{ name: string }>(`select nspname as name from pg_namespace where nspname ~ '^holdfast_rows_[0-9a-f]{12}_[0-9a-f]{6}$'`);
+  const schemas = await superuser.query<{ name: string }>(
+    `select nspname as name from pg_namespace where nspname ~ '^holdfast_rows_[0-9a-f]{12}_[0-9a-f]{6}$'`,
+  );
   for (const { name } of schemas) await superuser.query(`drop schema if exists ${name} cascade`);
 };

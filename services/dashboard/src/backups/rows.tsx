@@ -22,6 +22,7 @@ const STATES: Readonly<Record<Comparison['state'], string>> = {
 
 const PROBLEMS: Readonly<Record<NonNullable<Sample['problem']>, string>> = {
   'written-since': 'written since',
+  'other-parent': 'its parent may be another row',
   duplicate: 'another row has its unique value',
   'foreign-key': 'a foreign key forbids it',
   referenced: 'other rows refer to it',
