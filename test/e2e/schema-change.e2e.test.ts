@@ -66,8 +66,9 @@ const slowly = (seconds: number): string => (isPostgresql ? `pg_sleep(${seconds}
 
 beforeAll(async () => {
   stack = await TestStack.start();
-  await stack.deploy('shop', { engine, version, nodes: 3, replication: 'sync', supportLevel: 3, preview: true });
-  if (!isPostgresql) {
+  // With this much memory, MySQL has its performance schema.
+  await stack.deploy('shop', { engine, version, nodes: 3, replication: 'sync', supportLevel: 3, preview: true, plan: 'SMALL-1C-2G' });
+  if (engine === 'mariadb') {
     await run(stack, 'clusters configure shop --set performance_schema=ON --wait');
     await run(stack, 'clusters reboot shop --wait');
   }
