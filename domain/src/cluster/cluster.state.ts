@@ -214,13 +214,15 @@ export const OPERATION_OUTCOMES = {
 /** The state must not grow with the age of a cluster. */
 const OPERATIONS_MAX = 20;
 
+export const VERIFICATION = 'verify-backup';
+
 export const KEY_ROTATION = 'rotate-backup-key';
 
 export const ROW_OPERATIONS = ['compare-rows', 'restore-rows', 'undo-row-restore', 'discard-rows'];
 
 /** Whether the operation takes the lock of the backups instead of the cluster's. */
 export const isBackupWork = (kind: string): boolean =>
-  [BACKUP, KEY_ROTATION, 'verify-backup', 'delete-backup', 'inspect-backup', 'end-backup-inspection', DRILL_OPERATIONS.restore, ...ROW_OPERATIONS].includes(kind);
+  [BACKUP, KEY_ROTATION, VERIFICATION, 'delete-backup', 'inspect-backup', 'end-backup-inspection', DRILL_OPERATIONS.restore, ...ROW_OPERATIONS].includes(kind);
 
 /** A repair that fails has used up the request, or the watcher would repeat it without end. */
 const evolveRepairRequest = (cluster: ExistingCluster, { type, data }: OperationBoundaryEvent): ExistingCluster => {

@@ -1,5 +1,6 @@
 import {
-  ALERT_TYPES, BACKUP, dnsFailureText, FAILOVER, isRehearsal, KEEPER, stateOfAlert, WATCHER, type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
+  ALERT_TYPES, BACKUP, dnsFailureText, FAILOVER, isRehearsal, KEEPER, stateOfAlert, VERIFICATION, WATCHER,
+  type AlertEvent, type AlertSettingsEvent, type AlertSignal, type ClusterEvent,
   type OperationEvent, type BackupEvent, type DnsEvent, type RecordedFact,
 } from '@holdfast/domain';
 import type { PoolClient } from 'pg';
@@ -52,7 +53,7 @@ const replace = async (client: PoolClient, table: string, changes: readonly Chan
 };
 
 /** The keeper reports the failure of its own backups and proofs as a problem with backups. */
-const REPORTED_BY_KEEPER = [BACKUP, 'verify-backup'];
+const REPORTED_BY_KEEPER = [BACKUP, VERIFICATION];
 
 const signalChanges = (fact: RecordedFact): Change[] => {
   const { at, meta: { actor } } = fact;
