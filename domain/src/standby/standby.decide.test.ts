@@ -49,10 +49,12 @@ describe('a hold', () => {
   it.each([
     ['site-taken-over', GIVEN_UP],
     ['source-busy', acceptedOperation('op-2', 'add-node')],
+    ['source-busy', acceptedOperation('op-2', 'restore-rows')],
     ['source-busy', event('SiteHeld', { ...HOLD, operationId: 'op-other' })],
     ['source-not-serving', STOPPED],
     ['source-not-serving', event('NodeFenced', { nodeId: node(1).nodeId })],
   ])('is refused with %s', (code, later) => void after([later], hold).thenRefused('conflict', code));
+  it('does not wait for a backup', () => after([acceptedOperation('op-2', 'back-up-cluster')], hold).thenAccepted(HELD));
   it('is released only by its switch', () => {
     after([HELD], (source) => decideRelease(source, HOLD.operationId, false)).thenAccepted(event('SiteReleased'));
     after([HELD], (source) => decideRelease(source, HOLD.operationId, true)).thenAccepted(event('SiteReleased', { isFenced: true }));

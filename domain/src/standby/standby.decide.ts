@@ -1,7 +1,7 @@
 // What a standby's operation may append to the stream of its source. That stream orders a switch among all that can compete with it.
 import { clientAddressOf } from '../cloud/private-cluster.js';
 import type { ClusterShape } from '../cluster/cluster.shape.js';
-import type { ExistingCluster } from '../cluster/cluster.state.js';
+import { ROW_OPERATIONS, type ExistingCluster } from '../cluster/cluster.state.js';
 import { loginsFor } from '../cluster/inheritance.js';
 import { NOT_WITH_STANDBYS } from '../cluster/operation.decide.js';
 import { accept, conflict, refuse, type Decision, type Refusal } from '../kernel/decision.js';
@@ -49,9 +49,11 @@ export const decideUnlink = ({ id: clusterId, standbys = [] }: ExistingCluster, 
 
 /** A planned switch needs a source that serves, and that nothing else works on. */
 export const whyNotHeld = (source: ExistingCluster, operationId: string): Refusal | undefined => {
-  const { name, status, standby, busyWith, heldBy } = source;
+  const { name, status, standby, busyWith, backupWork, heldBy } = source;
   if (standby !== undefined) return takenOver(name, standby.sourceName);
-  const other = busyWith?.operationId ?? heldBy?.operationId ?? operationId;
+  // Unlike other work on the backups, these write to the primary, and no other site can go on with them.
+  const rowWork = backupWork !== undefined && ROW_OPERATIONS.includes(backupWork.kind) ? backupWork : undefined;
+  const other = (busyWith ?? rowWork)?.operationId ?? heldBy?.operationId ?? operationId;
   if (other !== operationId) return refuse('conflict', 'source-busy', `Cluster ${name} is busy with ${other}. Switch when that has ended.`).refusal;
   const serves = status === 'running' && source.nodes.some((node) => node.role === 'primary' && node.status === 'active');
   return serves ? undefined : refuse('conflict', 'source-not-serving', `Cluster ${name} takes no writes. Start or repair it, or add --force.`).refusal;

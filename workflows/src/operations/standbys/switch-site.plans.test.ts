@@ -52,6 +52,12 @@ describe('the warnings of a switch', () => {
   ])('name the end of copies only if the standby lacks the second repository: %s', (isNamed, backups, own) => {
     expect(warningsOf({}, backups, own).includes('backups configure-second orders KIND URL')).toBe(isNamed);
   });
+  it('say what becomes of a comparison of rows', () => {
+    const about = (state: string): string => warningsOf({}, { ...NO_BACKUPS, rows: { state } as never }, NO_BACKUPS);
+    expect(about('restored')).toMatch(/undone only after a switch back.*rows discard orders/);
+    expect([about('compared').includes('rows discard orders'), about('compared').includes('undone')]).toEqual([true, false]);
+    expect(warningsOf({}, NO_BACKUPS, NO_BACKUPS)).not.toContain('rows discard');
+  });
   it('name change data capture only if the source has it', () => {
     expect(warningsOf({}, NO_BACKUPS, NO_BACKUPS)).not.toContain('data capture');
     expect(warningsOf({ changeCapture: { publications: [], slots: [] } }, NO_BACKUPS, NO_BACKUPS)).toContain('data capture');

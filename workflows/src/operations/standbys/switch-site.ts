@@ -1,4 +1,4 @@
-import { lossOf, replayOf, secondOf, type ClusterShape, type Refusal, type Standby } from '@holdfast/domain';
+import { canBeUndone, lossOf, replayOf, secondOf, type ClusterShape, type Refusal, type Standby, type Warning } from '@holdfast/domain';
 import { namesThat } from '@holdfast/domain/grammar';
 import { traitsOf } from '@holdfast/engines/specs';
 import type { TakeOver } from '../../contracts/standby-activities.js';
@@ -18,6 +18,8 @@ type Input = InputOf<typeof INPUT> & {
   readonly endsCapture?: true;
   /** Only the source has a second repository. */
   readonly endsCopies?: true;
+  /** The source has a comparison of rows. */
+  readonly leavesRows?: 'compared' | 'restored';
 };
 
 /** A round trip or two between the sites, and Holdfast's own to one of them. */
@@ -59,6 +61,7 @@ export const switchSite = operation<typeof INPUT, Input>({
     ...input,
     ...(source.cluster.changeCapture !== undefined && { endsCapture: true }),
     ...(secondOf(source.backups) !== undefined && secondOf(backups) === undefined && { endsCopies: true }),
+    ...(source.backups.rows && { leavesRows: canBeUndone(source.backups.rows) ? 'restored' : 'compared' }),
   }),
   refuse: ({ cluster, input }) => {
     const { name, standby } = cluster;
@@ -119,12 +122,19 @@ export const switchSite = operation<typeof INPUT, Input>({
         ...(cluster.restricted === true ? [] : [{ danger: `${name} has no allowlist.` }]),
         ...(input.endsCopies ? [{ danger: `Unlike ${sourceName}, ${name} has no second repository, so new backups are not copied. To add one: ${copy}` }] : []),
         ...(input.endsCapture ? [{ danger: 'Change data capture is turned off, and its consumers need a new snapshot.' }] : []),
+        ...rowWarnings(input, name, sourceName),
         ...(isSync === true && nodes.length === 1 ? [{ danger: `${name} has one node, so commits are no longer synchronous.` }] : []),
       ],
       undo: `Run ./holdfast standbys switch ${sourceName} once that follows.${isForced ? ' That does not bring the lost writes back.' : ''}`,
     };
   },
 });
+
+const rowWarnings = ({ leavesRows }: Input, name: string, source: string): Warning[] => {
+  if (leavesRows === undefined) return [];
+  const stays = `The comparison of rows stays with ${source}. What it has set aside stays in the data until you run ./holdfast rows discard ${name}`;
+  return leavesRows === 'restored' ? [{ danger: `The restore of rows can be finished or undone only after a switch back to ${source}.` }, stays] : [stays];
+};
 
 const waysFromStop = (name: string, { sourceName, stopAt }: Standby): string =>
   `${name} is stopped at ${stopAt}, so it lacks the later writes of ${sourceName}. ` +
