@@ -139,7 +139,7 @@ export type BackupEvent =
   /** Somebody with the bucket's login had deleted or replaced locked objects. */
   | { type: 'BackupObjectsRecovered'; data: { repositoryId: string; count: number } }
   /** Also for each move to another time. */
-  | { type: 'BackupInspected'; data: { inspection: BackupInspection } }
+  | { type: 'BackupInspected'; data: { inspection: BackupInspection; isExtended?: true } }
   | { type: 'BackupInspectionEnded'; data: object }
   | RowEvent
   | { type: 'BackupProblemFound'; data: { problem: string } }

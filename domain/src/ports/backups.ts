@@ -307,6 +307,8 @@ export interface ShownCopy {
 export interface BackupInspector {
   /** Starts it, or moves it to another time, which ends its sessions. It admits only the application, the administrator and Holdfast, with the job's passwords. */
   show(job: InspectionJob): Promise<ShownCopy>;
+  /** Lets the copy stay so long from now. Throws if it is gone. */
+  keep(node: EngineNode, forMs: number): Promise<void>;
   end(node: EngineNode): Promise<void>;
 }
 

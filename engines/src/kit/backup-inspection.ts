@@ -1,5 +1,5 @@
 // The inspection of a backup, as far as it is the same for all engines. See docs/explanation/backups.md.
-import { type BackupInspector, CommandFailed, type InspectionJob, type Moment, nearestMoments, type ShownCopy } from '@holdfast/domain';
+import { type BackupInspector, type Command, CommandFailed, type InspectionJob, type Moment, nearestMoments, type ShownCopy } from '@holdfast/domain';
 import { readScript } from '@holdfast/infra/scripts';
 import { EXEC_AS_SANDBOX, runFor, runJobFor, withinRoom } from './backup-workspace.js';
 import { BACKUP_INSPECTION as FOLDER, canClone, endInspection, restartSweeper, type SecondServer, stopInspection } from './kept-data.js';
@@ -20,6 +20,7 @@ const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
 const MEMORY_BYTES = 320 * 1024 ** 2;
 const START_MS_MAX = 15 * 60_000;
+const KEEP_MS_MAX = 30_000;
 /** So many files of the log are searched on each side of the time. */
 const SEARCHED_FILES = 32;
 const REASON_LENGTH_MAX = 300;
@@ -85,6 +86,7 @@ interface Note {
 
 export const backupInspector = <P extends Plan>(steps: InspectionSteps<P>): BackupInspector => ({
   show: (job) => steps.inSandbox(job, (resumed) => show(steps, resumed)),
+  keep: async ({ machine }, forMs) => void (await machine.run({ argv: settingLifetime(forMs), timeoutMs: KEEP_MS_MAX })),
   end: (node) => endInspection(node, FOLDER),
 });
 
@@ -146,8 +148,10 @@ const rollForward = async <P extends Plan>(steps: InspectionSteps<P>, job: Inspe
   });
 };
 
-const setLifetime = (job: InspectionJob, ms: number): Promise<string> =>
-  runFor(job, ['sh', '-c', `echo "$(($(date +%s) + $1)) $(cat ${BOOT_ID})" > ${LIFETIME}.new && mv ${LIFETIME}.new ${LIFETIME}`, 'sh', String(Math.ceil(ms / 1000))]);
+const setLifetime = (job: InspectionJob, ms: number): Promise<string> => runFor(job, settingLifetime(ms));
+
+const settingLifetime = (ms: number): Command['argv'] =>
+  ['sh', '-c', `echo "$(($(date +%s) + $1)) $(cat ${BOOT_ID})" > ${LIFETIME}.new && mv ${LIFETIME}.new ${LIFETIME}`, 'sh', String(Math.ceil(ms / 1000))];
 
 /** Searches the files around the time, unless the last search covered it. The copy is of use without suggestions, so a failure is only reported. */
 const searchLog = async <P extends Plan>(steps: InspectionSteps<P>, job: InspectionJob, all: P['segments'], last: Search | undefined): Promise<Search> => {

@@ -233,7 +233,8 @@ const OF_BACKUPS: Sentences = {
   BackupDownloaded: ({ backupId }, { cluster }) => `Backup ${backupId} of ${cluster} was downloaded`,
   RestoreStarted: ({ backupId, targetId }, { cluster, of }) => `A restore of backup ${backupId} of ${cluster} into ${of(targetId)} started`,
   BackupObjectsRecovered: (data, { cluster }) => `${count(data.count, 'object')} of the backups of ${cluster} had to be recovered from earlier versions`,
-  BackupInspected: ({ inspection }, { cluster }) => `A read-only server was started on backup ${inspection.backupId} of ${cluster}`,
+  BackupInspected: ({ inspection, isExtended }, { cluster }) =>
+    `A read-only server was ${isExtended ? 'kept running' : 'started'} on backup ${inspection.backupId} of ${cluster}`,
   BackupInspectionEnded: (_, { cluster }) => `The read-only server on a backup of ${cluster} was stopped`,
   ...ROW_SENTENCES,
   BackupProblemFound: ({ problem }, { cluster }) => `The backups of ${cluster} have a problem: ${problem}`,

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it, jest } from '@jest/globals';
 import {
   backupInspectionPort, type EngineBackups, type EngineNode, type InspectionJob, justBefore, type Moment, type ServerBackup, type ShownCopy,
@@ -136,6 +137,16 @@ it('begins anew after its worker died, and is removed by the machine when its ti
   await expect(show(begin, { node: dyingAtSandbox(node) })).rejects.toThrow('dead');
   expect((await show(begin, { forMs: 0 })).source).toBe('repository');
   await expectRemoved();
+});
+
+it('stays for as long as it is kept', async () => {
+  await show(begin, { forMs: 4_000 });
+  await inspection.keep(node, 3_600_000);
+  await delay(7_000);
+  expect(await count('orders')).toBeGreaterThan(0);
+  await inspection.keep(node, 0);
+  await expectRemoved();
+  await expect(inspection.keep(node, 3_600_000)).rejects.toMatchObject({ name: 'CommandFailed' });
 });
 
 it('is removed by the machine when the disk is nearly full, and does not start then', async () => {

@@ -63,6 +63,12 @@ export class Backups {
       this.shown.set(host, { data: this.load(job).data, until: Date.now() + job.forMs, boots: host.boots });
       return { source: 'repository', moments: [], searched: 'The log has only inserts.' };
     },
+    keep: async ({ machine }, forMs) => {
+      const host = this.world.command(machine);
+      const copy = this.shown.get(host);
+      if (copy === undefined || copy.until <= Date.now()) throw new Error('The copy is gone.');
+      this.shown.set(host, { ...copy, until: Date.now() + forMs });
+    },
     end: async ({ machine }) => {
       await machine.removePath('inspection');
       this.shown.delete(this.world.command(machine));
