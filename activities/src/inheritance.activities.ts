@@ -22,6 +22,7 @@ import { partOf, replicated } from './lib/cluster/engine-drivers.js';
 import { ConditionNotMet, problemOf } from './lib/calls/failures.js';
 import { forAll } from './lib/calls/poll.js';
 import { adoptCapture, adoptPasswords } from './lib/backups/restored-accounts.js';
+import { discardInheritedRows } from './lib/backups/staged-rows.js';
 
 /** Clients wait meanwhile, and the nodes may be broken. */
 const RESPONSE_MS = 5_000;
@@ -35,19 +36,21 @@ export class InheritanceActivitiesOnDriver implements InheritanceActivities {
     private readonly pool: PoolActivities,
   ) {}
 
-  async adoptAccounts(context: StepContext, origin: DataOrigin, capture?: CaptureObjects | null): Promise<{ refused: string[]; notice?: string } | undefined> {
+  async adoptAccounts(context: StepContext, origin: DataOrigin, capture?: CaptureObjects | null): Promise<{ refused?: string[]; notice?: string } | undefined> {
     const { clusters, store } = this;
     const { name } = await clusters.ledger.held(context);
     const source = (await store.readState(clusterStream(origin.clusterId), CLUSTER_FOLD))?.state as ExistingCluster;
     const restored = { clusters, store, context, source, since: (await timeOfData(store, context, origin)) ?? '' };
     await adoptCapture(restored, capture ?? undefined);
-    if ((source.userPasswords ?? []).length === 0) return undefined;
+    const aboutRows = await discardInheritedRows(clusters, store, context);
+    if ((source.userPasswords ?? []).length === 0) return allTold(aboutRows);
     const { adopted, refused } = await adoptPasswords(restored);
     const { clusterId } = context;
     if (source.id !== clusterId) await clusters.ledger.record(context, [{ type: 'UserPasswordsChecked', data: { clusterId, adopted, refused } }]);
     const users = refused.slice(0, NAMES_MAX).join(', ') + (refused.length > NAMES_MAX ? ' and others' : '');
     const remedy = `Run ./holdfast users create ${name} USER, or users reset-password.`;
-    return { refused, ...(refused.length > 0 && { notice: `The data lacks these users, or has passwords that Holdfast does not know: ${users}. ${remedy}` }) };
+    const aboutUsers = refused.length > 0 ? `The data lacks these users, or has passwords that Holdfast does not know: ${users}. ${remedy}` : undefined;
+    return { refused, ...allTold(aboutUsers, aboutRows) };
   }
 
   async inheritPool(context: StepContext, wanted: Pick<ClusterPool, 'mode'>): Promise<Told> {

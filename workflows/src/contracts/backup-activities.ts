@@ -25,11 +25,11 @@ export type DataOrigin = Pick<RestoreSource, 'clusterId' | 'at' | 'isPresent'> &
 
 export interface InheritanceActivities {
   /**
-   * Gives restored users the passwords that Holdfast has set since the data's time, and removes what is left of change data capture.
-   * A new cluster stores the passwords that work. `refused` has the other users. Returns nothing if Holdfast has given no user a password.
+   * Gives restored users the passwords that Holdfast has set since the data's time, and removes what is left of change data capture and of comparisons of rows.
+   * A new cluster stores the passwords that work. `refused` has the other users. It is absent if Holdfast has given no user a password.
    * @param capture turns it on instead, with those of these publications that the data has
    */
-  adoptAccounts(context: StepContext, origin: DataOrigin, capture?: CaptureObjects): Promise<{ refused: readonly string[]; notice?: string } | undefined>;
+  adoptAccounts(context: StepContext, origin: DataOrigin, capture?: CaptureObjects): Promise<{ refused?: readonly string[]; notice?: string } | undefined>;
   /** Records a pool and opens it. A lasting failure gives a notice, since the restored data is worth more. */
   inheritPool(context: StepContext, pool: Pick<ClusterPool, 'mode'>): Promise<Told>;
   /** Before a swap. A node that does not respond within seconds is named in the notice. */
