@@ -2131,7 +2131,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Removes a comparison with the rows that it has set aside. Restored rows stay. */
+        /** Removes a comparison, and all rows that comparisons have set aside. Restored rows stay. */
         post: operations["discardrows.request"];
         delete?: never;
         options?: never;
@@ -6111,7 +6111,7 @@ export interface components {
         } | {
             input?: {
                 /**
-                 * @description A time before the mistake. Default: the time being inspected.
+                 * @description A time before the mistake. Default: the time that was being inspected.
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
@@ -6131,6 +6131,8 @@ export interface components {
             operation: "compare-rows";
         } | {
             input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
                 /**
                  * @description Also put back the rows in conflict, over what may be later writes.
                  * @enum {boolean}
@@ -6140,11 +6142,17 @@ export interface components {
             /** @enum {string} */
             operation: "restore-rows";
         } | {
-            input?: Record<string, never>;
+            input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
+            };
             /** @enum {string} */
             operation: "undo-row-restore";
         } | {
-            input?: Record<string, never>;
+            input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
+            };
             /** @enum {string} */
             operation: "discard-rows";
         } | {
@@ -7118,7 +7126,7 @@ export interface components {
         };
         CompareRowsBody: {
             /**
-             * @description A time before the mistake. Default: the time being inspected.
+             * @description A time before the mistake. Default: the time that was being inspected.
              * @example 2026-11-21T12:00:01Z
              */
             at?: string;
@@ -8190,6 +8198,8 @@ export interface components {
             reason?: string;
         };
         DiscardRowsBody: {
+            /** @description Refuse unless the cluster’s comparison has this id. */
+            comparisonId?: string;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
@@ -11138,7 +11148,7 @@ export interface components {
             cluster?: string;
             input?: {
                 /**
-                 * @description A time before the mistake. Default: the time being inspected.
+                 * @description A time before the mistake. Default: the time that was being inspected.
                  * @example 2026-11-21T12:00:01Z
                  */
                 at?: string;
@@ -11168,6 +11178,8 @@ export interface components {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
             input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
                 /**
                  * @description Also put back the rows in conflict, over what may be later writes.
                  * @enum {boolean}
@@ -11187,7 +11199,10 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
-            input?: Record<string, never>;
+            input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
+            };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @enum {string} */
@@ -11201,7 +11216,10 @@ export interface components {
         } | {
             /** @description Id or name; absent for a deployment. */
             cluster?: string;
-            input?: Record<string, never>;
+            input?: {
+                /** @description Refuse unless the cluster’s comparison has this id. */
+                comparisonId?: string;
+            };
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @enum {string} */
@@ -12988,6 +13006,8 @@ export interface components {
             size?: string;
         };
         RestoreRowsBody: {
+            /** @description Refuse unless the cluster’s comparison has this id. */
+            comparisonId?: string;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /**
@@ -13891,6 +13911,8 @@ export interface components {
             zones?: number;
         };
         UndoRowRestoreBody: {
+            /** @description Refuse unless the cluster’s comparison has this id. */
+            comparisonId?: string;
             /** @description Start it in the cluster’s next maintenance window. */
             inWindow?: boolean;
             /** @description The hash of the confirmed plan: 412 if the plan has changed. */
@@ -19354,7 +19376,7 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Removes a comparison with the rows that it has set aside. Restored rows stay. */
+            /** @description Removes a comparison, and all rows that comparisons have set aside. Restored rows stay. */
             202: {
                 headers: {
                     [name: string]: unknown;

@@ -74,7 +74,7 @@ const TYPES: Readonly<Record<FactType | CloudAccountEvent['type'] | DnsEvent['ty
   ...{ BackupRetentionChanged: true, BackupHeld: true, BackupHoldReleased: true, BackupVersionsChecked: true },
   ...{ SecondRepositoryChanged: true, BackupCopied: true, BackupCopyLost: true, BackupCopyVerified: true },
   ...{ BackupKeyRotated: true, BackupKeyDelivered: true, FormerBackupKeyDestroyed: true },
-  ...{ RowComparisonBegun: true, RowsCompared: true, RowRestoreBegun: true, RowsRestored: true, RowRestoreUndone: true, RowComparisonDiscarded: true },
+  ...{ RowComparisonBegun: true, RowsCompared: true, RowRestoreBegun: true, RowsRestored: true, RowRestoreUndone: true, RowsPartlyRestored: true, RowComparisonDiscarded: true },
   ...{ BackupInspected: true, BackupInspectionEnded: true, DefaultRepositorySet: true, DefaultRepositoryRemoved: true },
   ...{ CloudAccountAdded: true, CloudAccountRotated: true, CloudAccountRemoved: true, CloudResourceReleased: true },
   ...{ MonthlyLimitSet: true, MonthlyLimitRemoved: true, CostReserved: true },

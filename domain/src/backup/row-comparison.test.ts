@@ -8,6 +8,7 @@ import {
   describeComparison,
   describePast,
   expiryOfComparison,
+  hasFoundRows,
   rowsRefusal,
   type ComparedTable,
   type RowEvent,
@@ -39,6 +40,14 @@ describe('a comparison of rows', () => {
     expect([1, 2, 3, 4, 5].map((count) => `${after(count).state} ${canBeUndone(after(count))}`)).toEqual([
       ...['comparing false', 'compared false', 'restoring true', 'restored true', 'undone false'],
     ]);
+  });
+  it('is partly restored after an undo that has failed half way', () => {
+    const tables = tablesWith(7, 0);
+    expect(fold([...LIFE.slice(0, 4), { type: 'RowsPartlyRestored', data: { tables } }])).toMatchObject({ state: 'restoring', tables });
+  });
+  it('has found something if rows differ or a table was dropped', () => {
+    const same = { ...(tablesWith(0, 0)[0] as ComparedTable), counts: { missing: 0, changed: 0, conflict: 0, later: 3, restored: 0, skipped: 0 } };
+    expect([tablesWith(0, 0), [same], [{ ...same, isDropped: true }]].map((tables) => hasFoundRows({ tables }))).toEqual([true, false, true]);
   });
   it('is gone once it is discarded, also if a late attempt reports', () => {
     expect([fold(LIFE), fold([...LIFE, LIFE[3] as RowEvent])]).toEqual([undefined, undefined]);

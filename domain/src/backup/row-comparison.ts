@@ -14,7 +14,7 @@ export interface ComparedTable extends Omit<StagedTable, 'details'> {
   readonly counts: RowCounts;
 }
 
-/** `restoring` also stays after a restore that has failed or was cancelled, and `comparing` after a comparison that could not clean up. */
+/** `restoring` also stays after a restore that has failed or was cancelled, or an undo that has failed half way, and `comparing` after a comparison that could not clean up. */
 export const ROW_COMPARISON_STATES = ['comparing', 'compared', 'restoring', 'restored', 'undone'] as const;
 
 /** Names and numbers only. A cluster has at most one. */
@@ -33,9 +33,11 @@ export type RowEvent =
   | { type: 'RowRestoreBegun'; data: { overwritesConflicts: boolean } }
   | { type: 'RowsRestored'; data: Pick<TableComparison, 'tables'> }
   | { type: 'RowRestoreUndone'; data: Pick<TableComparison, 'tables'> }
+  /** A restore or an undo has failed after it had written rows. */
+  | { type: 'RowsPartlyRestored'; data: Pick<TableComparison, 'tables'> }
   | { type: 'RowComparisonDiscarded'; data: object };
 
-const STATE_AFTER = { RowsCompared: 'compared', RowsRestored: 'restored', RowRestoreUndone: 'undone' } as const;
+const STATE_AFTER = { RowsCompared: 'compared', RowsRestored: 'restored', RowRestoreUndone: 'undone', RowsPartlyRestored: 'restoring' } as const;
 
 const ROW_EVENTS: readonly string[] = ['RowComparisonBegun', 'RowRestoreBegun', 'RowComparisonDiscarded', ...Object.keys(STATE_AFTER)];
 
@@ -78,6 +80,10 @@ export const rowsRefusal = ({ traits }: Pick<EngineSpec, 'traits'>, cluster: Clu
 
 export const totalOf = (tables: readonly ComparedTable[], ...kinds: readonly (keyof RowCounts)[]): number =>
   tables.flatMap(({ counts }) => kinds.map((kind) => counts[kind])).reduce((sum, count) => sum + count, 0);
+
+/** Whether it has found anything that a restore could give back. */
+export const hasFoundRows = ({ tables }: Pick<TableComparison, 'tables'>): boolean =>
+  totalOf(tables, 'missing', 'changed', 'conflict') > 0 || tables.some(({ isDropped }) => isDropped);
 
 export const describePast = (past: RowsPast): string => ('node' in past ? `the preserved data of ${past.node}` : past.at);
 

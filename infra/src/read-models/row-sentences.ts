@@ -11,5 +11,6 @@ export const ROW_SENTENCES: Sentences = {
     `A restore of rows of ${cluster} started${overwritesConflicts ? ', which overwrites conflicts' : ''}`,
   RowsRestored: ({ tables }, { cluster }) => `${cluster} got ${counted(totalOf(tables, 'restored'), 'row')} back`,
   RowRestoreUndone: (_, { cluster }) => `The restore of rows of ${cluster} was undone`,
+  RowsPartlyRestored: ({ tables }, { cluster }) => `Work on the rows of ${cluster} failed with ${counted(totalOf(tables, 'restored'), 'row')} restored`,
   RowComparisonDiscarded: (_, { cluster }) => `The comparison of tables of ${cluster} was discarded`,
 };

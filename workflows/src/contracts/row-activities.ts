@@ -13,7 +13,7 @@ export interface RowActivities {
   publishRowComparison(context: StepContext): Promise<void>;
   restoreRows(context: StepContext, comparisonId: string, conflicts: 'keep' | 'overwrite'): Promise<void>;
   undoRowRestore(context: StepContext, comparisonId: string): Promise<void>;
-  /** `own`: only this operation's comparison, and only if the primary answers. The backup keeper removes what is left. */
+  /** `own`: only this operation's comparison, and only if the primary answers. The backup keeper removes what is left. An id needs no record. */
   discardRowComparison(context: StepContext, which: 'own' | { readonly id: string }): Promise<void>;
   describeRowComparison(context: StepContext): Promise<{ notice: string }>;
 }

@@ -51,7 +51,8 @@ export const GiveRowsBack = ({ cluster }: { cluster: Cluster }): ReactNode => {
 };
 
 const Compared = ({ cluster, comparison }: { cluster: Cluster; comparison: Comparison }): ReactNode => {
-  const { state, database, at, until, node, expiresAt, tables } = comparison;
+  const { id: comparisonId, state, database, at, until, node, expiresAt, tables } = comparison;
+  const about = { cluster, input: { comparisonId } };
   const isRestored = state === 'restored' || state === 'restoring';
   return (
     <Stack gap="sm">
@@ -82,10 +83,10 @@ const Compared = ({ cluster, comparison }: { cluster: Cluster; comparison: Compa
       )}
       <Group gap="xs">
         {state !== 'comparing' && (
-          <OperationButton variant="light" wish={{ command: 'rows restore', verb: 'Restore rows', title: `Restore rows of ${cluster.name}`, cluster }} />
+          <OperationButton variant="light" wish={{ command: 'rows restore', verb: 'Restore rows', title: `Restore rows of ${cluster.name}`, ...about }} />
         )}
-        {isRestored && <OperationButton wish={{ command: 'rows undo', verb: 'Undo', title: 'Undo the restore of rows', cluster }} />}
-        <OperationButton wish={{ command: 'rows discard', verb: 'Discard', title: 'Discard the comparison', cluster }} />
+        {isRestored && <OperationButton wish={{ command: 'rows undo', verb: 'Undo', title: 'Undo the restore of rows', ...about }} />}
+        <OperationButton wish={{ command: 'rows discard', verb: 'Discard', title: 'Discard the comparison', ...about }} />
       </Group>
       {tables.map((table) => (
         <Rows key={table.name} table={table} />

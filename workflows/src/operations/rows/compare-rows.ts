@@ -3,9 +3,7 @@ import {
   canBeUndone,
   COMPARED_TABLES_MAX,
   COMPARISON_DAYS,
-  DAY_MS,
   describePast,
-  GIB,
   type InspectionOrder,
   LOGINS,
   openInspection,
@@ -15,12 +13,18 @@ import { type InputOf, operation, type Resolved, type RunbookGiven, type StepRes
 import { conflict, invalid, namesOf } from '../../lib/plan-operation.js';
 import { inspectBackup } from '../backups/inspect-backup.js';
 import { enforcementOf } from '../security/restrict-access.js';
-import { refuseRows, report } from '../shared/row-steps.js';
+import { mayHoldLastCopy, refuseRows, report } from '../shared/row-steps.js';
+import { sqlRefusal } from '../shared/sql-steps.js';
 
 const INPUT = {
   tables: { type: 'texts', required: true, option: '--table <name>', description: 'A table, in PostgreSQL with its schema unless that is public.' },
   database: { type: 'text', exact: true, description: 'Their database. Default: the application’s.' },
-  at: { type: 'text', option: '--at <time>', description: 'A time before the mistake. Default: the time being inspected.', example: '2026-11-21T12:00:01Z' },
+  at: {
+    type: 'text',
+    option: '--at <time>',
+    description: 'A time before the mistake. Default: the time that was being inspected.',
+    example: '2026-11-21T12:00:01Z',
+  },
   until: { type: 'text', option: '--until <time>', description: 'A time just after the mistake. Later deletions and updates are then told from it.' },
   node: { type: 'text', description: 'Compare with this former primary’s preserved data, which is being inspected.', example: 'shop-2' },
 } as const;
@@ -32,8 +36,6 @@ interface Input extends InputOf<typeof INPUT> {
 }
 
 const HOUR_MS = 3_600_000;
-/** The copy must outlast the scan, so it is kept an hour longer for each so many bytes. */
-const BYTES_AN_HOUR = 50 * GIB;
 
 /**
  * Finds the rows in which tables differ from their past, and sets them aside in the cluster's own data. Changes no table of a user.
@@ -92,7 +94,7 @@ export const compareRows = operation<typeof INPUT, Input>({
         ...(cluster.changeCapture
           ? [{ danger: 'Consumers that capture all tables get the differing rows too. One that stops at an unknown table must skip holdfast_rows*.' }]
           : []),
-        ...(input.replaces ? ['It replaces the former comparison.'] : []),
+        ...(input.replaces ? ['It first removes the former comparison. If this one fails, that one must be repeated.'] : []),
         ...(before && cluster.restricted === true ? enforcementOf(cluster) : []),
       ],
       undo: 'Discard the comparison.',
@@ -111,14 +113,18 @@ const showCopy = ({ step }: RunbookGiven<Input>, name: string, order: Inspection
 
 const resolve = (input: InputOf<typeof INPUT>, subject: BackupSubject): Resolved<Input> => {
   const { cluster, backups } = subject;
-  const refusal = refuseRows(subject);
+  const refusal = refuseRows(subject) ?? sqlRefusal(cluster, 'database', input.database ?? LOGINS.application.database, false);
   if (refusal !== undefined) return { refusal };
   if (input.tables.length === 0 || input.tables.length > COMPARED_TABLES_MAX) {
     return { refusal: invalid({ field: 'tables', code: 'invalid-tables', detail: `Name from 1 to ${COMPARED_TABLES_MAX} tables.` }) };
   }
   if (backups.rows && canBeUndone(backups.rows)) {
-    const detail = `The last restore of rows could no longer be undone. To keep its rows, first run ./holdfast rows discard ${cluster.name}`;
+    const detail = `A new comparison would end the undo of the last restore. First keep its rows with ./holdfast rows discard ${cluster.name}, or run rows undo.`;
     return { refusal: conflict('rows-restored', detail) };
+  }
+  if (mayHoldLastCopy(subject)) {
+    const why = 'The former comparison could not be repeated now, so it may hold the last copy of its rows.';
+    return { refusal: conflict('comparison-not-repeatable', `${why} First restore them, or run ./holdfast rows discard ${cluster.name}`) };
   }
   const base = { ...input, ...(backups.rows && { replaces: true as const }) };
   return input.node === undefined ? withTimes(base, subject) : withNode(base, subject);
@@ -135,11 +141,14 @@ const withNode = (input: Input, { cluster }: BackupSubject): Resolved<Input> => 
 
 const withTimes = (input: Input, subject: BackupSubject): Resolved<Input> => {
   const open = openInspection(subject);
-  const at = input.at ?? open?.at;
+  const former = subject.backups.rows?.past;
+  // A comparison with an end has left the copy after the mistake.
+  const shown = open && former && 'at' in former && former.until === open.at ? former.at : open?.at;
+  const at = input.at ?? shown;
   if (at === undefined)
     return { refusal: invalid({ field: 'at', code: 'invalid-time', detail: 'Give a time before the mistake with --at, or a former primary with --node.' }) };
-  const bytes = Math.max(0, ...subject.backups.backups.map(({ parts }) => parts[0].dataBytes));
-  const forMs = Math.min(DAY_MS, Math.max(open?.forMs ?? 0, HOUR_MS * (1 + Math.floor(bytes / BYTES_AN_HOUR))));
+  // The steps that read the copy renew this, so it only has to outlast a worker's absence.
+  const forMs = Math.max(open?.forMs ?? 0, HOUR_MS);
   const choose = (asked: Partial<InspectionOrder>): Resolved<InspectionOrder> =>
     inspectBackup.withBackups?.({ ...asked, forMs }, subject) as Resolved<InspectionOrder>;
   const before = choose({ at });

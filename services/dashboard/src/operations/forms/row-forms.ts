@@ -13,8 +13,8 @@ export const ROW_FORMS: Readonly<Record<string, Form>> = {
   },
   'rows restore': {
     intro: 'Writes the missing and changed rows back, and keeps later writes. You can undo it.',
-    fields: { overwriteConflicts: { label: 'Also overwrite the rows in conflict', hint: 'They may hold later writes.', isMain: true } },
+    fields: { overwriteConflicts: { label: 'Also overwrite the rows in conflict', hint: 'They may hold later writes.', isMain: true }, comparisonId: false },
   },
-  'rows undo': { intro: 'Takes the restored rows back, except those that were written or referred to since.' },
-  'rows discard': { intro: 'Removes the comparison. Restored rows stay, and can no longer be taken back.' },
+  'rows undo': { intro: 'Takes the restored rows back, except those that were written or referred to since.', fields: { comparisonId: false } },
+  'rows discard': { intro: 'Removes the comparison. Restored rows stay, and can no longer be taken back.', fields: { comparisonId: false } },
 };
