@@ -1,5 +1,5 @@
 import {
-  backupInspectionPort, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, loginOf, makesCluster, nearestMoments, restoreCommandFor,
+  backupInspectionPort, CLIENT_LOGINS, CLUSTER_FOLD, clusterStream, isBackupWork, justBefore, loginOf, makesCluster, nearestMoments, restoreCommandFor, rowsRefusal,
   type ClusterNode, type EngineNode, type ExistingCluster, type InspectionOrder, type Moment, type OperationAcceptedData, type ShownCopy,
 } from '@holdfast/domain';
 import { specOf } from '@holdfast/engines/specs';
@@ -81,6 +81,7 @@ export class BackupInspectionActivitiesOnDriver implements BackupInspectionActiv
       ...nearestMoments(moments, at, MOMENTS_IN_NOTICE).map((moment) => `Just before ${moment.what}: --at ${justBefore(moment)}.`),
       `All suggested times: ./holdfast backups show ${cluster.name}.`,
       `To connect: ./holdfast psql ${cluster.name} --inspection backup.`,
+      ...(rowsRefusal(specOf(cluster.engine), cluster) ? [] : [`To give only some rows back: ./holdfast rows compare ${cluster.name} --table TABLE.`]),
       `To restore this time: ${restoreCommandFor(cluster, inspection)}`,
     ];
     return { notice: sentences.join(' ') };

@@ -14,6 +14,7 @@ const isPostgresql = engine === 'postgresql';
 const SOON_MS = 240_000;
 const ROWS = 200;
 const VALUE = 'only-for-its-owner';
+const STAGES = `select count(*) from information_schema.schemata where schema_name like 'holdfast_rows%'`;
 let stack: TestStack;
 let search: SecretSearch;
 let before: string;
@@ -21,8 +22,8 @@ let old: ClusterNode;
 
 jest.setTimeout(600_000);
 
-const psql = async (sql: string): Promise<string> => {
-  const { exitCode, stdout, stderr } = await stack.cli('psql', 'shop', '--', isPostgresql ? '-Atc' : '-Ne', sql);
+const psql = async (sql: string, cluster = 'shop'): Promise<string> => {
+  const { exitCode, stdout, stderr } = await stack.cli('psql', cluster, '--', isPostgresql ? '-Atc' : '-Ne', sql);
   if (exitCode !== 0) throw new Error(stderr);
   return stdout.trim();
 };
@@ -88,7 +89,7 @@ it('restores every row once although the primary freezes in the middle', async (
 });
 
 it('is undone on the new primary, and must be discarded before it is replaced', async () => {
-  await expect(run(stack, 'rows compare shop --table orders')).rejects.toThrow('could no longer be undone');
+  await expect(run(stack, 'rows compare shop --table orders')).rejects.toThrow('would end the undo');
   await psql(`update orders set note = 'edited' where id = 1`);
   expect(await run(stack, 'rows undo shop --wait')).toContain('Restored rows that stay: 1.');
   expect(await count()).toBe(2);
@@ -108,8 +109,15 @@ if (isPostgresql) {
   });
 }
 
+it('keeps the rows that were set aside out of cluster files and clones', async () => {
+  expect(await run(stack, 'clusters export shop')).not.toContain('holdfast_rows');
+  expect(await run(stack, 'clusters clone shop --name copy --nodes 2 --wait')).not.toContain('set aside');
+  expect([await psql(STAGES), await psql(STAGES, 'copy')]).toEqual(['1', '0']);
+  await run(stack, 'rows discard copy --wait');
+});
+
 it('has put no value into an event, a history or a log, and leaves nothing once it is discarded', async () => {
   await run(stack, 'rows discard shop --wait');
-  expect(await psql(`select count(*) from information_schema.schemata where schema_name like 'holdfast_rows%'`)).toBe('0');
+  expect(await psql(STAGES)).toBe('0');
   expect(await search.find([['a value', VALUE]], `${stack.places.home}/log`)).toEqual([]);
 });

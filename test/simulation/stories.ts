@@ -5,6 +5,7 @@ import { clusterStream, CONTROL_PLANE_STREAM, primaryOf, type NodeReading } from
 import { ServerDidNotStart } from '../../engines/src/kit/node-errors.js';
 import { BORROWED_SERVERS } from './borrowed-servers.js';
 import { playCase, type Played } from './case.js';
+import { GIVEN_ROWS } from './given-rows.js';
 import { GROUP_ARCHIVES } from './group-archives.js';
 import { LOST_REPLICAS } from './lost-replicas.js';
 import { PRIORITIES } from './priorities.js';
@@ -58,6 +59,7 @@ const STORIES: Readonly<Record<string, readonly [cluster: Fields, story: Story]>
   ...SITE_SWITCHES,
   ...SITE_LOSSES,
   ...WHAT_IF,
+  ...GIVEN_ROWS,
   'larger-replica-takes-over': [
     floating,
     async (simulation, primary, second) => {

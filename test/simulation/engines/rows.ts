@@ -36,9 +36,9 @@ export const rowRestorer = (world: World): RowRestorer => {
       const restored = dataAt(world, job.primary).get(RESTORED + job.id) === true ? 1 : 0;
       return { counts: { missing: 1, changed: 0, conflict: 0, later: 0, restored, skipped: 0 }, samples: [] };
     },
-    restore: (job) => mark(job, true),
-    undo: (job) => mark(job, undefined),
-    discard: (job) =>
+    restore: async (job) => mark(job, true),
+    undo: async (job) => mark(job, undefined),
+    discard: async (job) =>
       write(
         job,
         Object.fromEntries(

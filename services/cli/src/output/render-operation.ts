@@ -51,8 +51,10 @@ const renderTrouble = (operation: OperationView): string => {
   return `${lines.map((line) => `${escapeMessage(line)}\n`).join('')}${output}${answers}${next}`;
 };
 
-const whereToLook = (kind: string, name: string): string =>
-  kind.endsWith('-migration') ? `./holdfast migrations show ${name} says where the migration stands` : `./holdfast clusters show ${name} says what is wrong with the cluster now`;
+const whereToLook = (kind: string, name: string): string => {
+  if (/-rows?\b/.test(kind)) return `./holdfast rows show ${name} says where the rows stand`;
+  return kind.endsWith('-migration') ? `./holdfast migrations show ${name} says where the migration stands` : `./holdfast clusters show ${name} says what is wrong with the cluster now`;
+};
 
 /** A plan as text: whether it can be done now, its impact, what it changes, and its steps. */
 export const renderPlan = ({ plan, planHash, whyNotNow }: Omit<PlanAnswer, 'cluster'>): string => {

@@ -36,9 +36,8 @@ const headLines = ({ id, state, database, at, until, node, expiresAt }: Comparis
 
 const tableLines = ({ name, isDropped, added, counts, notes, samples }: Table): string[] => {
   const { missing, changed, conflict, later, restored, skipped } = counts;
-  const numbers = Object.entries({ missing, changed, 'in conflict': conflict, 'written later': later + added, restored, skipped }).filter(
-    ([, count]) => count > 0,
-  );
+  const found = restored > 0 ? { 'found missing': missing, 'found changed': changed } : { missing, changed };
+  const numbers = Object.entries({ ...found, 'in conflict': conflict, 'written later': later + added, restored, skipped }).filter(([, count]) => count > 0);
   const unlisted = missing + changed + conflict - (samples?.length ?? 0);
   const rest = samples ? `and ${unlisted} more` : 'Rows are shown only with the permissions query.text and credentials.administrator.';
   return [

@@ -8,7 +8,7 @@ import { run, scenes } from './building.js';
 
 export const lostRows = (simulation: Simulation): Fields => ({ tables: ['orders'], ...afterBackup(simulation) });
 
-const inPeriod = (simulation: Simulation): Fields => {
+export const inPeriod = (simulation: Simulation): Fields => {
   const fields = lostRows(simulation);
   return { ...fields, until: new Date(Date.parse(String(fields['at'])) + 1_000).toISOString() };
 };
