@@ -89,6 +89,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   'Replacing a lost member or shard replica': [minutes(domain.REPLACE_AFTER_MS), `${REPLACEMENTS_PER_DAY_MAX} attempts`, hours(reaper.GRACE_MS)],
   Maintenance: [`at most ${days(domain.MAINTENANCE_MS_MAX)}`],
   'Termination protection': [`${SETTINGS.terminationProtection ? 'on' : 'off'} (`],
+  'Comparison of rows': [`at most ${domain.COMPARED_TABLES_MAX} tables`, `${domain.COMPARISON_DAYS} days`],
   Drills: [`every ${plural(domain.drillsOf({}).drillWeeks, 'week')}`, `at most ${domain.DRILL_WEEKS_MAX}`, plural(availability.DEFAULT_DAYS, 'day')],
   'Drain grace period': [minutes(drain.GRACE_MS)],
   'Smallest group, smallest sharded cluster': [`${domain.MEMBERS_MIN} members`, `${domain.SHARDS_MIN} shards`],
