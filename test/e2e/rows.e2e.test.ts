@@ -14,7 +14,6 @@ const isPostgresql = engine === 'postgresql';
 const SOON_MS = 240_000;
 const ROWS = 200;
 const VALUE = 'only-for-its-owner';
-const STAGES = `select count(*) from information_schema.schemata where schema_name like 'holdfast_rows%'`;
 let stack: TestStack;
 let search: SecretSearch;
 let before: string;
@@ -28,6 +27,9 @@ const psql = async (sql: string, cluster = 'shop'): Promise<string> => {
   return stdout.trim();
 };
 const count = async (): Promise<number> => Number(await psql('select count(*) from orders'));
+/** In MariaDB the application cannot see them. */
+const hasStage = async (cluster: string): Promise<boolean> =>
+  (await (isPostgresql ? psql('select nspname from pg_namespace', cluster) : run(stack, `databases list ${cluster} --json`))).includes('holdfast_rows_');
 const tokenWith = async (name: string, permissions: readonly string[]): Promise<TestApi> =>
   new TestApi(stack.configuration.api.url, String((await stack.api.request('POST', '/tokens', { name, permissions })).body['token']));
 
@@ -112,12 +114,12 @@ if (isPostgresql) {
 it('keeps the rows that were set aside out of cluster files and clones', async () => {
   expect(await run(stack, 'clusters export shop')).not.toContain('holdfast_rows');
   expect(await run(stack, 'clusters clone shop --name copy --nodes 2 --wait')).not.toContain('set aside');
-  expect([await psql(STAGES), await psql(STAGES, 'copy')]).toEqual(['1', '0']);
+  expect([await hasStage('shop'), await hasStage('copy')]).toEqual([true, false]);
   await run(stack, 'rows discard copy --wait');
 });
 
 it('has put no value into an event, a history or a log, and leaves nothing once it is discarded', async () => {
   await run(stack, 'rows discard shop --wait');
-  expect(await psql(STAGES)).toBe('0');
+  expect(await hasStage('shop')).toBe(false);
   expect(await search.find([['a value', VALUE]], `${stack.places.home}/log`)).toEqual([]);
 });
