@@ -37,4 +37,5 @@ export const PUBLISHED_RUNS: Readonly<Record<string, number | undefined>> = {
   'log-flood': 5,
   'load-storage': 1,
   'what-if': 5,
+  rows: 1,
 };

@@ -90,6 +90,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   Maintenance: [`at most ${days(domain.MAINTENANCE_MS_MAX)}`],
   'Termination protection': [`${SETTINGS.terminationProtection ? 'on' : 'off'} (`],
   'Comparison of rows': [`at most ${domain.COMPARED_TABLES_MAX} tables`, `${domain.COMPARISON_DAYS} days`],
+  'Schema change': [
+    `${domain.SCHEMA_LIMITS.statements} statements`,
+    `${domain.SCHEMA_LIMITS.lockTimeoutMs / 1000} s`,
+    plural(domain.SCHEMA_LIMITS.retryForMs / 60_000, 'minute'),
+  ],
   Drills: [`every ${plural(domain.drillsOf({}).drillWeeks, 'week')}`, `at most ${domain.DRILL_WEEKS_MAX}`, plural(availability.DEFAULT_DAYS, 'day')],
   'Drain grace period': [minutes(drain.GRACE_MS)],
   'Smallest group, smallest sharded cluster': [`${domain.MEMBERS_MIN} members`, `${domain.SHARDS_MIN} shards`],

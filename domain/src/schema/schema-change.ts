@@ -4,6 +4,9 @@ import { accept, refuse, type Decision } from '../kernel/decision.js';
 import type { ScriptUnit, StatementFailure, StatementMeasure } from '../ports/schema-changer.js';
 import type { RehearsalFindings } from '../upgrade/rehearsal.js';
 
+/** Plans list every statement. The times are defaults. */
+export const SCHEMA_LIMITS = { statements: 200, lockTimeoutMs: 2_000, retryForMs: 300_000 } as const;
+
 /** Who runs the file, and where. */
 export interface SchemaLogin {
   readonly user: string;

@@ -1,5 +1,5 @@
 // Splits a SQL file as the engine's own client does. Servers get one statement at a time, so a wrong split fails instead of running two.
-import { SqlChangeRefused, type ScriptStatement, type ScriptUnit } from '@holdfast/domain';
+import { SCHEMA_LIMITS, SqlChangeRefused, type ScriptStatement, type ScriptUnit } from '@holdfast/domain';
 
 /** Patterns for tokens must be sticky. The others see a statement in lower case, with one space between tokens, and `?` for what is quoted. */
 export interface ScriptGrammar {
@@ -22,8 +22,7 @@ export interface ScriptGrammar {
   readonly session: readonly (readonly [RegExp, ScriptStatement['session']])[];
 }
 
-/** Plans list them all. */
-const STATEMENTS_MAX = 200;
+const STATEMENTS_MAX = SCHEMA_LIMITS.statements;
 const TOKEN = /[\p{L}\p{N}_][\p{L}\p{N}_$]*|[^]/uy;
 const ROUTINE = /^create (?:or replace )?(?:function|procedure) /;
 const COMMITS = /^(?:commit|end)(?: work| transaction)?$/;

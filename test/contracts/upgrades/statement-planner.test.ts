@@ -43,7 +43,8 @@ it.each((process.env['HOLDFAST_TEST_PLANNER'] ?? 'postgresql-14,mariadb-10.11').
     const statements = (await planner.expensive(node, credentials, 50))!;
     expect(statements.map(({ text }) => text).join()).not.toMatch(/31337|create/i);
     await send('select count(*) as tables_seen from information_schema.tables');
-    const ofCatalog = async (scope?: 'without-catalog') => (await planner.expensive(node, credentials, 50, scope))!.some(({ text }) => /tables_seen/.test(text));
+    const ofCatalog = async (scope?: 'without-catalog') =>
+      (await planner.expensive(node, credentials, 50, scope))!.some(({ text }) => /tables_seen/.test(text));
     expect([await ofCatalog(), await ofCatalog('without-catalog')]).toEqual([true, false]);
     const chosen = [/count/i, /dropped/, /made/, /delete/i].map((pattern) => statements.find(({ text }) => pattern.test(text))!);
     const before = [];

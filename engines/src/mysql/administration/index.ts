@@ -22,7 +22,8 @@ const LOCK_WAIT_SECONDS = 10;
 /** Errors that a retry does not cure. After a lock timeout, each retry would disconnect and block the clients again. */
 const FINAL_ERRORS = /^ER_(?:WRONG_|TOO_LONG_|INVALID_|CANNOT_USER|CANT_CREATE_DB|FK_|ROW_IS_REFERENCED|PATH_LENGTH|IDENT_CAUSES|LOCK_WAIT_TIMEOUT)/;
 
-const isOwnDatabase = (name: string): boolean => [...SYSTEM_SCHEMAS, LOGINS.application.database].includes(name.toLowerCase()) || new RegExp(STAGE_DATABASES).test(name);
+const isOwnDatabase = (name: string): boolean =>
+  [...SYSTEM_SCHEMAS, LOGINS.application.database].includes(name.toLowerCase()) || new RegExp(STAGE_DATABASES).test(name);
 const isReservedUser = (name: string): boolean =>
   isOwnUser(name) || name.toLowerCase().startsWith(REPLICA_PREFIX) || SERVERS_OWN.some((own) => own.toLowerCase() === name.toLowerCase());
 

@@ -1,6 +1,17 @@
 // Parsers of options: see docs/reference/input.md. Each throws InvalidArgumentError, which commander prints with the option's name.
 import { readFileSync } from 'node:fs';
-import { encodingOf, inLocalZone, readDuration, readNumber, readSize, readTextFile, readTime, secretOf, SECOND_MS, type Reading } from '@holdfast/domain/grammar';
+import {
+  encodingOf,
+  inLocalZone,
+  readDuration,
+  readNumber,
+  readSize,
+  readTextFile,
+  readTime,
+  secretOf,
+  SECOND_MS,
+  type Reading,
+} from '@holdfast/domain/grammar';
 import { InvalidArgumentError } from 'commander';
 
 const valueOf = <T>(reading: Reading<T>): T => {

@@ -1,11 +1,11 @@
-import { longestBlockingMs, progressOf, type ExistingCluster } from '@holdfast/domain';
+import { longestBlockingMs, progressOf, SCHEMA_LIMITS, type ExistingCluster } from '@holdfast/domain';
 import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
 import { conflict, invalid } from '../../lib/plan-operation.js';
 import { evidenceOf, type SchemaChangeInput } from './change-schema.evidence.js';
 import { needsForUser, whyNoSchemaChange } from './rehearse-schema-change.js';
 
-const LOCK_TIMEOUT_MS = { usual: 2_000, min: 10, max: 600_000 };
-const RETRY_MS = { usual: 300_000, max: 3_600_000 };
+const LOCK_TIMEOUT_MS = { usual: SCHEMA_LIMITS.lockTimeoutMs, min: 10, max: 600_000 };
+const RETRY_MS = { usual: SCHEMA_LIMITS.retryForMs, max: 3_600_000 };
 
 const INPUT = {
   rehearsalId: { type: 'text', option: '--rehearsal <id>', description: 'Refuse unless the newest rehearsal is the operation with this id.' },
