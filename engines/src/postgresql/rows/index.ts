@@ -20,6 +20,17 @@ const encodeColumn = (column: Column, bytesMax: number | undefined): string => {
   return `case when num_nulls(${ofTable(column)}) = 1 then '' else 'x' || encode(${cut}, 'hex') end`;
 };
 
+/** Built-in types whose binary form is the same whenever their text is. */
+const SENT_AS_THEY_ARE =
+  /^(?:smallint|integer|bigint|boolean|uuid|text|bytea|date|jsonb|(?:numeric|character varying)(?:\(.*\))?|timestamp(?:\(\d\))? with(?:out)? time zone)$/;
+
+/** The binary form takes a third less time. It is in the client's encoding, to which another database's text may not convert. */
+const hashOf = (columns: readonly Column[]): string => {
+  const sent = columns.map((column) => (SENT_AS_THEY_ARE.test(column.type) ? ofTable(column) : `format('%L', ${ofTable(column)})`));
+  const [binary, text] = [`record_send(row(${sent.join(', ')}))`, `row(${columns.map(ofTable).join(', ')})::text`];
+  return `(case (select getdatabaseencoding()) when 'UTF8' then md5(${binary}) else md5(${text}) end)`;
+};
+
 const SQL: RowsSql = {
   quote: quoteIdentifier,
   encode: (columns, bytesMax) => {
@@ -28,7 +39,7 @@ const SQL: RowsSql = {
   },
   field: (encoded, position) => `split_part(${encoded}, ',', ${position})`,
   decode: ({ type, collation = '' }, field) => `convert_from(decode(substr(nullif(${field}, ''), 2), 'hex'), getdatabaseencoding())::${type} ${collation}`,
-  hash: (columns) => `md5(row(${columns.map(ofTable).join(', ')})::text)`,
+  hash: hashOf,
   streamed: ['copy (', ') to stdout'],
   rowWord: '',
   lookUp: 'join',
