@@ -21,6 +21,7 @@ const ANSWERS: Readonly<Record<string, (args: readonly unknown[]) => unknown>> =
   verifyBackup: () => ({ outcome: 'proven', durationMs: 9_000 }),
   awaitProbe: () => ({ probeId: 'probe' }),
   measureDrill: () => ({ durationMs: 400 }),
+  makeRestorePoint: () => ({ restorePoint: '--backup b-1' }),
   openPool: () => ({ port: 6432 }),
   fencePrimary: () => ({ logPosition: LOG_POSITION }),
   findSuccessors: ([, replicaIds]) => ({ successorId: (replicaIds as string[])[0] }),
