@@ -57,7 +57,7 @@ export const UPKEEP: readonly Chapter[] = [
       const { day, time, autoUpdate } = (await operator.get('/schedule')).window;
       const asked = await operator.request('update-cluster', { ...downtimeOf(journey), inWindow: true }, {});
       expect(asked).toMatchObject({ status: 202 });
-      const scheduled = async () => (await operator.get('/schedule')).items[0];
+      const scheduled = async () => (await operator.get('/schedule')).items.find(({ id }) => id === asked.body.operation.id);
       expect(await scheduled()).toMatchObject({ kind: 'update-cluster', state: 'waiting' });
       await operator.send('PUT', '/window', windowIn(-0.1));
       await holdsSoon(async () => expect(await scheduled()).toMatchObject({ state: 'started' }), PATIENCE_MS);
