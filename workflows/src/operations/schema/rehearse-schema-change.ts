@@ -4,7 +4,7 @@ import { conflict } from '../../lib/plan-operation.js';
 import { deploymentOfPresent } from '../backups/clone-cluster.js';
 import { refuseDeployment } from '../backups/restore-backup.js';
 import { GOES_WITH_THE_MACHINE } from '../shared/common-steps.js';
-import { discardCopy, nameOfCopy, startCopy } from '../shared/copies/rehearsal-copy.js';
+import { discardCopy, nameOfCopy, NO_ENDPOINT, startCopy } from '../shared/copies/rehearsal-copy.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
 import { sqlRefusal, userRefusal } from '../shared/sql-steps.js';
@@ -46,11 +46,10 @@ export const rehearseSchemaChange = operation<typeof INPUT, Input>({
     const isShown = SHOWN_ACCOUNTS.includes(user);
     const refusal = whyNoSchemaChange(cluster, database) ?? (isShown ? undefined : userRefusal(cluster, user, false));
     if (refusal !== undefined) return { refusal };
-    const copy = deploymentOfPresent(subject, { ...placement, name: nameOfCopy(cluster.name), nodes: 1, noBackups: true });
+    const copy = deploymentOfPresent(subject, { ...placement, ...NO_ENDPOINT, name: nameOfCopy(cluster.name), nodes: 1, noBackups: true });
     if ('refusal' in copy) return copy;
     const source = { ...(copy.input.source as RestoreSource), withoutJobs: true as const, schemaRehearsal: { name: cluster.name, user, database } };
-    // No endpoint is made; `machine` keeps it off the node.
-    return { input: { ...copy.input, endpoint: 'machine', source }, needs: needsForUser(user) };
+    return { input: { ...copy.input, source }, needs: needsForUser(user) };
   },
   refuse: refuseDeployment,
   runbook: (given) => {

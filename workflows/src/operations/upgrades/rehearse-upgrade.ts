@@ -14,7 +14,7 @@ import { operation, type InputOf, type Resolved } from '../../lib/operation.js';
 import { conflict } from '../../lib/plan-operation.js';
 import { SIZE_FIELDS } from '../shared/fields/cloud-fields.js';
 import { HOST_FIELDS } from '../shared/fields/placement-fields.js';
-import { discardCopy, nameOfCopy, startCopy } from '../shared/copies/rehearsal-copy.js';
+import { discardCopy, nameOfCopy, NO_ENDPOINT, startCopy } from '../shared/copies/rehearsal-copy.js';
 import { beginReport, rehearseInPlace, rehearseLive, type RehearsalInput } from './rehearse-upgrade.steps.js';
 import { deploymentOf, refuseDeployment } from '../backups/restore-backup.js';
 import { choose } from './upgrade-cluster.js';
@@ -63,16 +63,21 @@ const resolve = (input: InputOf<typeof INPUT>, subject: BackupSubject): Resolved
     const detail = `Backup ${backup.id} is of version ${backup.shape.version}, and ${name} runs ${cluster.version}. Run ./holdfast backups create ${name}`;
     return { refusal: conflict('backup-of-other-version', detail) };
   }
-  // The fewest nodes that hold the data. No endpoint is made; `machine` keeps it off the nodes.
+  // The fewest nodes that hold the data.
   const shapes: Record<Topology, Partial<DeployClusterInput> & { nodes: number }> = {
-    'primary-replica': { nodes: 1, endpoint: 'machine' },
-    group: { nodes: MEMBERS_MIN, endpoint: 'machine' },
+    'primary-replica': { nodes: 1 },
+    group: { nodes: MEMBERS_MIN },
     slots: { nodes: backup.parts.length, replicasPerShard: 0, replication: 'async' },
     peers: { nodes: backup.shape.nodes },
   };
   const shape = shapes[topologyOf(cluster).name];
   const source = { clusterId: cluster.id, backupId: backup.id, backupAt: timeOf(backup), ...(at !== undefined && { at }) };
-  const copy = deploymentOf(cluster, { ...asked, name: nameOfCopy(name), nodes: shape.nodes, noBackups: true }, backup, source);
+  const copy = deploymentOf(
+    cluster,
+    { ...asked, ...(topologyOf(cluster).hasEndpoint && NO_ENDPOINT), name: nameOfCopy(name), nodes: shape.nodes, noBackups: true },
+    backup,
+    source,
+  );
   const rehearsal = { name, version, method: choice.method, hasWayBack: choice.noWayBack === undefined };
   return { input: { ...copy, ...shape, source: { ...source, ...copy.source, rehearsal } }, refusal: parameterRefusal(spec, cluster, version) };
 };

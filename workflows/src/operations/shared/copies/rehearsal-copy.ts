@@ -15,6 +15,9 @@ const NAME_CHARACTERS_MAX = 53;
 
 const idsOf = (nodes: readonly ClusterNode[]): string[] => nodes.map(({ id }) => id);
 
+/** No endpoint is made. Asking for this keeps it off the nodes, and leaves out what the source has chosen for its own. */
+export const NO_ENDPOINT = { endpoint: 'machine' } as const;
+
 export const nameOfCopy = (sourceName: string): string => `${sourceName.slice(0, NAME_CHARACTERS_MAX)}-rehearsal`;
 
 export const startCopy = (given: Given, early: EarlySteps): ClusterNode[] => {
