@@ -155,10 +155,10 @@ export const nextAutoRebootMs = (cluster: ExistingCluster, now: Date): number =>
   return autoReboot === 'off' ? Infinity : nextRecurrenceMs(cluster, lastRebootOf(cluster), rebootWeeks, now);
 };
 
-/** From when the next recurring drill of this kind may start. Infinity if it is off, and while the cluster is a standby, which has no primary. */
+/** From when the next recurring drill of this kind may start. Infinity if it is off, and on a standby, which has no primary and takes no backups. */
 export const nextDrillMs = (cluster: ExistingCluster, drill: DrillKind, now: Date): number => {
   const { drills, drillWeeks } = drillsOf({ ...scheduleOf(cluster).window });
-  const isOn = drills.includes(drill) && (cluster.standby === undefined || drill === 'restore');
+  const isOn = drills.includes(drill) && cluster.standby === undefined;
   return isOn ? nextRecurrenceMs(cluster, lastDrillOf(cluster, DRILL_OPERATIONS[drill]), drillWeeks, now) : Infinity;
 };
 

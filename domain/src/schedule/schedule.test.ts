@@ -225,12 +225,12 @@ describe('recurring drills', () => {
   const next = (of = cluster): number[] => (['switchover', 'failover', 'restore'] as const).map((drill) => nextDrillMs(of, drill, new Date(nowMs)));
   const schedule = (kind: string): unknown => apply(decideScheduling(cluster, { id: kind, kind, origin: 'auto-drill' }));
 
-  it('are off unless the window names them, in any order, and a standby has only restores', () => {
+  it('are off unless the window names them, in any order, and a standby has none', () => {
     expect([next(), apply(decideWindow(cluster, { ...WINDOW, drills: [], drillWeeks: 4 }))]).toEqual([[Infinity, Infinity, Infinity], 0]);
     expect([apply(decideWindow(cluster, DRILLING)), apply(decideWindow(cluster, { ...WINDOW, drills: ['switchover', 'restore'] }))]).toEqual([1, 0]);
     expect([next(), next({ ...cluster, standby: STANDBY })]).toEqual([
       [OPENS, Infinity, OPENS],
-      [Infinity, Infinity, OPENS],
+      [Infinity, Infinity, Infinity],
     ]);
     const words = [WINDOW, DRILLING, { ...DRILLING, drillWeeks: 1 }].map(drillsInWords);
     expect(words).toEqual(['off', 'switchover, restore, every 4 weeks', 'switchover, restore, every week']);

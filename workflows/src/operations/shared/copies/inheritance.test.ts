@@ -28,13 +28,13 @@ const FURNISHED = [
 ];
 const DELETED = event('ClusterDeleted');
 
-const plan = (kind: string, cluster: ExistingCluster, imported: object = {}, details = {}) => {
+const plan = (kind: string, cluster: ExistingCluster, imported: object = {}, details = {}, asked = {}) => {
   const { version, mode } = cluster;
   const parts = [{ objects: [], consistentAt: BEFORE, details }];
   const backup = { id: 'b-1', origin: 'last', shape: { version, mode, nodes: 3, supportLevel: 1 }, parts } as unknown as Backup;
   const operation = operationNamed(kind);
   const subject = { cluster, backups: { ...NO_BACKUPS, backups: [backup], ...imported }, reading: {}, now: NOW };
-  const { input } = operation.withBackups!({ name: 'copy' }, subject) as { input: DeployClusterInput };
+  const { input } = operation.withBackups!({ name: 'copy', ...asked }, subject) as { input: DeployClusterInput };
   const made = clusterToPlan(cluster, { kind, input }, { clusterId: 'cl-new', generation: 1, offer: { engineVersions: [] } });
   const { steps, summary } = readRunbook(operation, givenOf(operation, made, input));
   return { ...input.source, made, steps: steps.map(({ planned }) => planned.name), text: summary.warnings!.join('\n') };
@@ -47,6 +47,20 @@ it.each(['restore-backup', 'clone-cluster'])('%s keeps the pool, the window and 
   expect(steps).toEqual(expect.arrayContaining(['adopt-accounts', 'open-pool', 'inherit-settings']));
   for (const named of [/clerk\. .*reset-password copy/, /capture is turned off/, /protection/, /are paused/, /scheduled/, /maintenance mode/, /do not grow/]) {
     expect(text).toMatch(named);
+  }
+});
+
+it.each([
+  [{}, ['switchover', 'failover', 'restore'], undefined],
+  [{ nodes: 2 }, ['switchover', 'restore'], 'failover'],
+  [{ nodes: 1 }, ['restore'], 'switchover, failover'],
+  [{ noBackups: true }, ['switchover', 'failover'], 'restore'],
+])('a copy with %j gets only the recurring drills that it can run', (asked, drills, left) => {
+  const window = { ...WINDOW, drills: ['switchover', 'failover', 'restore'], drillWeeks: 2 };
+  const source = existing(...servingCluster({ replication: 'sync' }), event('MaintenanceWindowSet', { window }));
+  for (const kind of ['restore-backup', 'clone-cluster']) {
+    const { inherited, text } = plan(kind, source, {}, {}, asked);
+    expect([inherited!.window, /drills, so they are left out: (.*)\./.exec(text)?.[1]]).toEqual([{ ...window, drills }, left]);
   }
 });
 

@@ -9,6 +9,7 @@ import {
   type Backup,
   type BackupSubject,
   type DeployClusterInput,
+  type DrillKind,
   type Fault,
   type Inheritance,
   type NewClusterTransfer,
@@ -31,12 +32,16 @@ export const withInheritance = (transfer: NewClusterTransfer, subject: BackupSub
   const losesLimit = Boolean(diskLimitBytes) && !isCloudProvider(input.provider);
   const lacking = Object.entries({ ...cluster.parameters }).filter(([name, value]) => value !== null && source.parameters?.[name] === undefined);
   const { refused = [], ...checked } = backups.isImported && source.parameters ? checkImported(input) : {};
+  const { window } = inherited;
+  const unfit = window?.drills?.filter((drill) => !canDrill(input, drill)) ?? [];
+  const fitted = window && unfit.length > 0 && { window: { ...window, drills: window.drills?.filter((drill) => canDrill(input, drill)) } };
   const warnings = [
     ...transferWarnings(spec, transfer, source.locksUsers ? { ...cluster, userPasswords: [] } : cluster, {
       target: input.name,
       ...(backup && { parts: backup.parts }),
     }).map((text) => (text === spec.traits.contents.accounts[transfer].says ? ofUsers(text, input, transfer) : text)),
     ...(losesLimit ? [`Disks do not grow automatically on ${input.provider}.`] : []),
+    ...(unfit.length > 0 ? [`It lacks the nodes or backups for these recurring drills, so they are left out: ${unfit.join(', ')}.`] : []),
     ...(lacking.length > 0 ? [`Version ${input.version} lacks these parameters, so they are left out: ${lacking.map(([name]) => name).join(', ')}.`] : []),
     ...(refused.length > 0 ? [`Holdfast does not accept these imported parameters or their values, so they are left out: ${refused.join(', ')}.`] : []),
     ...(backups.isImported && cluster.settingsChanged === undefined ? [OLD_MANIFEST] : []),
@@ -44,8 +49,12 @@ export const withInheritance = (transfer: NewClusterTransfer, subject: BackupSub
   ];
   const { supportLevel = input.supportLevel, alternativeNames: _, ...settings } = losesLimit ? offCloud : { ...inherited.settings };
   const jobs = pausesJobs(spec, transfer, cluster) && { withoutJobs: true as const };
-  return { ...input, supportLevel, source: { ...source, ...checked, inherited: { ...inherited, settings }, warnings, ...jobs } };
+  return { ...input, supportLevel, source: { ...source, ...checked, inherited: { ...inherited, ...fitted, settings }, warnings, ...jobs } };
 };
+
+/** A drill that the new cluster cannot run would raise an alert in every window. */
+const canDrill = ({ nodes, replication, defaultBackups }: DeployClusterInput, drill: DrillKind): boolean =>
+  ({ switchover: nodes > 1, failover: nodes > (replication === 'sync' ? 2 : 1), restore: defaultBackups?.outcome !== 'declined' })[drill];
 
 const canLockUsers = ({ engine, version }: DeployClusterInput): boolean => {
   const { locksUsersIn = [] } = specOf(engine).traits;
