@@ -1,6 +1,6 @@
-import type { ExistingCluster } from '@holdfast/domain';
+import { NO_BACKUPS, type ExistingCluster } from '@holdfast/domain';
 import { CLUSTER_ID, clusterFor, existing } from '../../../../domain/src/cluster/cluster.test-support.js';
-import { planOperation } from '../index.js';
+import { operationNamed, planOperation } from '../index.js';
 
 const after = (kind: string): ExistingCluster => existing(...clusterFor(kind, { provider: 'ssh', region: 'own' }));
 const READY = after('release-cluster');
@@ -36,4 +36,11 @@ it.each<[string, ExistingCluster]>([
 
 it('an exclusion from the time when replication was synchronous does not prevent a release', () => {
   expect(planRelease(withQuorum('unknown', 'async'))).not.toHaveProperty('refusal');
+});
+
+it('a release waits until a comparison of rows is discarded, which nobody could do afterwards', () => {
+  const resolve = (backups: object) =>
+    operationNamed('release-cluster').withBackups?.({}, { cluster: READY, backups: { ...NO_BACKUPS, ...backups }, reading: {}, now: new Date() });
+  expect(resolve({ rows: { id: 'r-1' } })?.refusal).toMatchObject({ code: 'not-releasable', detail: expect.stringContaining('rows discard orders') });
+  expect(resolve({})).toEqual({ input: {} });
 });

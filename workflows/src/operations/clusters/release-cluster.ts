@@ -31,6 +31,10 @@ export const releaseCluster = operation({
   confirm: true,
   duringMigration: 'never',
   input: {},
+  withBackups: (input, { cluster, backups }) => {
+    const why = `The rows that a comparison has set aside would stay in the data. First run ./holdfast rows discard ${cluster.name}`;
+    return backups.rows === undefined ? { input } : { refusal: conflict('not-releasable', why) };
+  },
   refuse: ({ cluster }) => {
     const why = whyNever(cluster);
     if (why !== undefined) return conflict('no-release-here', why);
