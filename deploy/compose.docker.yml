@@ -19,7 +19,7 @@ services:
   api:
     <<: *socket
     environment:
-      HOLDFAST_PROVIDERS: docker,ssh
+      HOLDFAST_PROVIDERS: ${HOLDFAST_PROVIDERS:-docker,ssh}
   worker:
     <<: *on-host
     command: [container, worker, --shared-network]
