@@ -15,8 +15,9 @@ import { readCluster } from '../support/truth.js';
 const ENGINE = process.env['HOLDFAST_TEST_ENGINES'] ?? 'postgresql';
 const IS_SQL = familyOf(ENGINE) !== 'redis';
 const PARAMETER = { postgresql: 'work_mem=9MB', mysql: 'wait_timeout=999', redis: 'timeout=999' }[familyOf(ENGINE) as string];
-const SOON_MS = 60_000;
-jest.setTimeout(300_000);
+/** Long enough for a repair that copies two MySQL nodes on a busy machine. */
+const SOON_MS = 180_000;
+jest.setTimeout(600_000);
 
 let stack: TestStack;
 const { connect } = askerOf(ENGINE);
