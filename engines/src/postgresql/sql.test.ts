@@ -20,6 +20,9 @@ const WELCOME = [82, 0, 0, 0, 8, 0, 0, 0, 0, 90, 0, 0, 0, 5, 73];
 /** The beginning of a row of 2 GB. */
 const ENDLESS_ROW = [68, 127, 255, 255, 255];
 
+/** The server runs in this process, so a pause of the process must not count as its silence. */
+const PATIENT = { connectTimeoutMs: 60_000 };
+
 describe('another program on the port of a server', () => {
   it('cannot use up the memory with an answer that never ends', async () => {
     const server = createServer((socket) => {
@@ -32,7 +35,8 @@ describe('another program on the port of a server', () => {
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const node = { machine: { address: '127.0.0.1' }, name: 'pg-1', port: (server.address() as AddressInfo).port };
-    await expect(withSession(node, { user: 'holdfast', password: 'canary' }, (session) => session.query('select 1'))).rejects.toThrow('pg-1: its server sent more than');
+    const asked = withSession(node, { user: 'holdfast', password: 'canary' }, (session) => session.query('select 1'), PATIENT);
+    await expect(asked).rejects.toThrow('pg-1: its server sent more than');
     server.close();
     await once(server, 'close');
   });
@@ -46,7 +50,7 @@ describe('another program on the port of a server', () => {
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
     const node = { machine: { address: '127.0.0.1' }, name: 'pg-1', port };
-    await expect(withSession(node, { user: 'holdfast', password: 'canary' }, async () => undefined)).rejects.toThrow(PasswordNotSent);
+    await expect(withSession(node, { user: 'holdfast', password: 'canary' }, async () => undefined, PATIENT)).rejects.toThrow(PasswordNotSent);
     server.close();
     await once(server, 'close');
     expect(heard).toContain('holdfast');
