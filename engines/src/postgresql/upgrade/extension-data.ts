@@ -83,10 +83,19 @@ const copySequence = async ({ here: { name }, writer, reader }: Carried): Promis
   await reader.run(`select setval(${quoteLiteral(name)}, ${quoteLiteral(value)}, ${isCalled})`);
 };
 
+/**
+ * The superuser deletes without triggers: that of postgis_topology reads users' relations, which can call their functions, and keeps rows that are in use.
+ * Insertions fire them, as when a dump is restored. pg_cron needs that to reload its jobs.
+ */
+const deletionOf = ({ rowSource, isOfUser }: Kept): string =>
+  isOfUser
+    ? `delete from ${rowSource}`
+    : `set local session_replication_role = replica; delete from ${rowSource}; set local session_replication_role to default`;
+
 /** One transaction on each side. After a failure the links are closed, which ends them. */
 const replaceRows = async (reader: Link, tables: readonly Carried[], inTime: InTime): Promise<void> => {
   const writers = [...new Set(tables.map(({ writer }) => writer))];
-  const deletions = tables.toReversed().map(({ there }) => `delete from ${there.rowSource}`);
+  const deletions = tables.toReversed().map(({ there }) => deletionOf(there));
   const emptied = inTime(tables, () => reader.run(['begin', ...deletions].join(';')));
   await allEnded([emptied, ...writers.map((writer) => writer.run('begin isolation level repeatable read'))]);
   for (const table of tables) await copyRows(table, inTime);

@@ -203,6 +203,24 @@ describe('a live upgrade with them', () => {
     expect(await versions()).toEqual(before);
   });
 
+  it('fires no trigger for the rows that it deletes as the superuser, but those for insertions', async () => {
+    // As that of postgis_topology reads users' relations, and that of pg_cron reloads the jobs.
+    const triggers = `create function public.guard() returns trigger language plpgsql as 'begin perform public.unprivileged(); return old; end';
+      create trigger guard before delete on ${LARGE} for each row execute function public.guard();
+      create function public.reload() returns trigger language plpgsql as $$ begin comment on table ${LARGE} is 'reloaded'; return null; end $$;
+      create trigger reload after insert on ${LARGE} execute function public.reload()`;
+    const membership = (change: 'add' | 'drop'): string =>
+      ['guard', 'reload'].map((name) => `alter extension pg_partman ${change} function public.${name}()`).join(';');
+    await run(fresh, superuser, `insert into ${LARGE} values ('stale', 'stale', 'empty'); ${triggers}; ${membership('add')}`);
+    await upgrader.prepare(job, 'old', { reverse: false });
+    const failure = await upgrader.handOver(job, 'old', { reverse: false, timeoutMs: PATIENCE_MS }).then(() => undefined, String);
+    await upgrader.takeBack(job, 'old');
+    await upgrader.open(job, 'old', job.old);
+    await run(fresh, superuser, `${membership('drop')}; drop function public.guard, public.reload cascade`);
+    expect(failure).toBeUndefined();
+    expect(await run(fresh, superuser, `select count(*)::int, obj_description('${LARGE}'::regclass) from ${LARGE}`)).toEqual([0, 'reloaded']);
+  });
+
   it('warns of an extension’s large table, and gives up a switch that copies it for too long', async () => {
     await run(primary, superuser, `insert into ${LARGE} select repeat('x', 1000), n, 'empty' from generate_series(1, 20500) as n`);
     expect(await failedChecks()).toMatchObject({ 'large-extension-tables': [expect.stringMatching(/^app: partman.custom_time_partitions \(2\d MB\)/)] });
