@@ -94,6 +94,20 @@ it.each([
   expect(scene.moves).toHaveLength(before + moves);
 });
 
+it.each([
+  ['compare-rows', 0],
+  ['restore-rows', 0],
+  ['verify-backup', 1],
+])('moves beside %s, which holds the backups’ lock: %i times', async (kind, moves) => {
+  const [cluster, before] = [await scene.cluster(), scene.moves.length];
+  await scene.api.post('/clusters/shop/reboot', {});
+  await scene.api.facts.succeeded(cluster.id);
+  others.clusters = [{ ...cluster, backupWork: { operationId: kind, kind } }];
+  scene.leader = 1;
+  await newWorker()(60);
+  expect(scene.moves).toHaveLength(before + moves);
+});
+
 it('lets doctor say from another computer which loss would not be survived', async () => {
   [scene.leader, scene.lost] = [1, [2]];
   await scene.api.app.listen(0, '127.0.0.1');

@@ -10,6 +10,7 @@ import {
   MOVES_STREAM,
   neededMove,
   REBOOTING,
+  ROW_OPERATIONS,
   SAME_MOVE_INTERVAL_MS,
   type Clock,
   type ControlPlaneMember,
@@ -91,7 +92,8 @@ export class MemberWatch {
 
   /** An operation that waits for a person loses nothing by a move. One that is only late may be in the middle of a copy. */
   private async isAnyWorkedOn(clusters: readonly ExistingCluster[]): Promise<boolean> {
-    for (const { operationId } of clusters.flatMap(({ busyWith }) => busyWith ?? [])) {
+    const rowWork = clusters.flatMap(({ backupWork }) => backupWork ?? []).filter(({ kind }) => ROW_OPERATIONS.includes(kind));
+    for (const { operationId } of [...clusters.flatMap(({ busyWith }) => busyWith ?? []), ...rowWork]) {
       const { stuck } = (await readJournal(this.parts.store, operationId)).journal;
       if (stuck === undefined || stuck.problem.code === 'deadline-exceeded') return true;
     }
