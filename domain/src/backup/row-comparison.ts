@@ -67,9 +67,12 @@ export const expiryOfComparison = ({ state, changedAt }: TableComparison): strin
 /** Whether rows of it may be in users' tables. */
 export const canBeUndone = ({ state }: TableComparison): boolean => state === 'restoring' || state === 'restored';
 
-export const rowsRefusal = ({ traits }: Pick<EngineSpec, 'traits'>, cluster: ClusterShape): Refusal | undefined => {
+export const hasRowComparison = ({ traits }: Pick<EngineSpec, 'traits'>, cluster: Pick<ClusterShape, 'engine' | 'mode'>): boolean =>
+  traits.inspectionPort !== undefined && topologyOf(cluster).hasOnePrimary;
+
+export const rowsRefusal = (spec: Pick<EngineSpec, 'traits'>, cluster: ClusterShape): Refusal | undefined => {
   const { name, engine, mode, standby, upgrade } = cluster;
-  if (traits.inspectionPort === undefined || !topologyOf(cluster).hasOnePrimary) {
+  if (!hasRowComparison(spec, cluster)) {
     const instead = `Restore a backup as a new cluster, and copy them: ./holdfast backups restore ${name} --name NAME`;
     return refuse('conflict', 'not-supported', `Rows cannot be given back to ${engine} in mode ${mode}. ${instead}`).refusal;
   }

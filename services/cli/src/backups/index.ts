@@ -71,7 +71,19 @@ const show: Leaf<object> = {
   usage: 'show <cluster>',
   summary: 'Show the restorable time ranges, repositories, schedules and problems',
   examples: ['./holdfast backups show shop'],
-  run: async (context, [cluster = '']) => print(context, await read(context, cluster)),
+  run: async (context, [cluster = '']) => {
+    const view = await read(context, cluster);
+    print(context, view, view.inspection !== undefined && context.options.json !== true && (await givesRowsBack(context, cluster)));
+  },
+};
+
+/** Only for a hint, so a cluster that cannot be read does not fail the command. */
+const givesRowsBack = async (context: CliContext, cluster: string): Promise<boolean> => {
+  const found = await new HoldfastApi(context).GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }).catch(() => undefined);
+  if (found === undefined || found.standby || found.upgrade) return false;
+  const [{ hasRowComparison }, { findTraits }] = await Promise.all([import('@holdfast/domain'), import('@holdfast/engines/specs')]);
+  const traits = findTraits(found.engine);
+  return traits !== undefined && hasRowComparison({ traits }, found);
 };
 
 type RepositoryOptions = RoleOptions & ConfinementOptions & {
@@ -249,7 +261,7 @@ const read = (context: CliContext, cluster: string): Promise<Backups> => {
 
 const EARLIER_MAX = 10;
 
-export const print = (context: CliContext, view: Backups): void => {
+export const print = (context: CliContext, view: Backups, hasRows: boolean = false): void => {
   const { cluster, summary, problem, restorable, repositories, operationId, isStandby } = view;
   const nextOf = (times: readonly string[]): string => (isStandby ? 'when it takes over' : times.map((time) => time.slice(0, 16).replace('T', ' ')).join(', '));
   const needsFile = view.needsRecoveryFile && (!isStandby || view.items.length > 0);
@@ -270,7 +282,7 @@ export const print = (context: CliContext, view: Backups): void => {
     // The API may be of an earlier release.
     ...((view as Partial<Backups>).secondRepositories ?? []).flatMap(secondLines),
     view.keyRotatedAt && `Key           replaced at ${view.keyRotatedAt}; former keys kept for older backups: ${view.formerKeyCount}`,
-    ...inspectionLines(view),
+    ...inspectionLines(view, hasRows),
     needsFile && `To do         ./holdfast backups recovery-file ${cluster.name} ${cluster.name}.recovery.json   (without it the backups are lost with this installation)`,
   ];
   context.document(view);
@@ -285,13 +297,14 @@ const secondLines = ({ kind, url, isRetired, hasObjectLock, restorable, lagMs, u
   ];
 };
 
-const inspectionLines = ({ cluster, inspection }: Backups): string[] => {
+const inspectionLines = ({ cluster, inspection }: Backups, hasRows: boolean): string[] => {
   if (inspection === undefined) return [];
   const { at, node, host, port, until, searched, moments, restoreCommand } = inspection;
   return [
     `Inspection    of ${at}, on ${node} (${host}:${port}) until ${until}`,
     `  connect     ./holdfast psql ${cluster.name} --inspection backup`,
     `  restore     ${restoreCommand}`,
+    ...(hasRows ? [`  some rows   ./holdfast rows compare ${cluster.name} --table TABLE`] : []),
     `  step        ./holdfast backups inspect ${cluster.name} --forward 10s, --back 10s, or --at TIME`,
     ...moments.map(({ before, what }) => `              --at ${before}  just before ${what}`),
     `              ${searched}`,
