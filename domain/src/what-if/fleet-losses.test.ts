@@ -51,6 +51,19 @@ it.each([
   expect(first(fleet, 'repository', location.url)).toMatchObject({ writes: 'continue', dataLoss: 'backups', needsPerson: true, advice: expect.any(String) });
 });
 
+it('finds a bucket outside AWS by its name alone, unless another service has one of that name', () => {
+  const at = (name: string, endpoint?: string) => placed(named(name), storedIn({ kind: 's3', url: `s3://backups/${name}`, ...(endpoint && { endpoint }) }));
+  const [aws, one, two, far] = [at('aws'), at('one', 'https://s3.test'), at('two', 'https://s3.test/'), at('far', 'https://far.test')];
+  const answer = (fleet: Fleet, name = 's3://backups') => {
+    const found = whatIf(fleet, { kind: 'repository', name });
+    return found && `${found.loss.name}: ${found.clusters.map(({ subject }) => subject.cluster.name).join()}`;
+  };
+  expect(answer(fleetOf(one, two))).toBe('https://s3.test/backups: one,two');
+  expect(answer(fleetOf(one, aws))).toBe('s3://backups: aws');
+  expect(answer(fleetOf(one, far), 'https://far.test/backups')).toBe('https://far.test/backups: far');
+  expect([answer(fleetOf(one, far)), answer(fleetOf(one), 's3://back')]).toEqual([undefined, undefined]);
+});
+
 it('loses a repository with its server, also as part of a zone', () => {
   const fleet = fleetOf(placed(SOUND, storedIn({ kind: 'borg', url: 'ssh://borg@s2/srv' }), 'abc'));
   expect(pointsOf(fleet)).toEqual(['zone b: orders', 'server s2: orders', 'repository ssh://s2: orders']);

@@ -48,7 +48,8 @@ export interface LossForecast {
 }
 
 /** The forecasts for the clusters that the loss takes something from. Undefined if nothing has that name. */
-export const whatIf = (fleet: Fleet, loss: Loss): LossForecast | undefined => {
+export const whatIf = (fleet: Fleet, asked: Loss): LossForecast | undefined => {
+  const loss = asked.kind === 'repository' ? { ...asked, name: withEndpoint(fleet, asked.name) } : asked;
   const holdfast = fateOfHoldfast(fleet, loss);
   const subjects = [...fleet.clusters.values()];
   if (loss.kind === 'computer' && !subjects.some((subject) => isComputerOf(subject, loss))) return undefined;
@@ -139,11 +140,20 @@ const keepsCurrentCopy = ({ cluster, readings }: PlacedCluster, lostIds: readonl
 /** Empty unless it is reached over SSH. */
 const sshServerOf = ({ url }: RepositoryLocation): string => /^ssh:\/\/(?:[^@/]*@)?(?:\[([^\]]+)\]|([^:/]+))/.exec(url)?.slice(1).join('') ?? '';
 
+const bucketOf = ({ url }: RepositoryLocation): string => url.split('/').slice(2, 3).join();
+
+/** `s3://BUCKET` also names a bucket outside AWS, unless several services have one of that name: those do not fail together. */
+const withEndpoint = ({ clusters }: Fleet, name: string): string => {
+  const locations = [...clusters.values()].flatMap(({ backups }) => backups.repositories.map(({ location }) => location));
+  const [only = name, ...others] = new Set(locations.filter((each) => each.kind === 's3' && `s3://${bucketOf(each)}` === name).map(storageOf));
+  return others.length === 0 ? only : name;
+};
+
 /** What repositories share that fail together: a bucket, a server or a folder. */
 const storageOf = (location: RepositoryLocation): string => {
   const { kind, url, endpoint } = location;
   if (url.startsWith('ssh://')) return `ssh://${sshServerOf(location)}`;
   if (kind !== 's3') return url;
-  const bucket = url.split('/').slice(2, 3).join();
+  const bucket = bucketOf(location);
   return endpoint === undefined ? `s3://${bucket}` : `${endpoint.replace(/\/$/, '')}/${bucket}`;
 };
