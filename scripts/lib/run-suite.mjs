@@ -28,7 +28,8 @@ const jestCommand = (suite, jsonFile) => [
   ...[`--selectProjects=${suite.part}`, '--ci', '--json', `--outputFile=${jsonFile}`],
   // A test that failed may leave a client that writes for ever.
   '--forceExit',
-  ...(suite.lanes > 1 ? [`--maxWorkers=${suite.lanes}`] : ['--runInBand']),
+  // Node.js frees little of a test file's modules, so the hundreds of files of `unit` need a worker that is replaced now and then.
+  ...(suite.lanes > 1 || suite.name === 'unit' ? [`--maxWorkers=${suite.lanes}`, '--workerIdleMemoryLimit=1GB'] : ['--runInBand']),
   ...(suite.testName === undefined ? [] : [`--testNamePattern=${suite.testName}`]),
   // `check` runs these already, with coverage.
   ...(suite.name === 'unit'
