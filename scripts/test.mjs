@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { GATE } from '../test/gate/parts.mjs';
 import { openGateRecord } from './lib/gate-record.mjs';
 import { gateReport, verdictOf } from './lib/gate-report.mjs';
-import { ciSuites, GATE_LANES, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
+import { allowanceMs, ciSuites, GATE_LANES, gateSuites, longestFirst, partInTurn } from './lib/gate.mjs';
 import { GATE_RESULTS, openRecord, RECORDED, testedTree } from './lib/record.mjs';
 import { collectResults, withInterruption } from './lib/results.mjs';
 import { nodeProgram, root, runLimited } from './lib/run-limited.mjs';
@@ -34,8 +34,9 @@ const HELP = `./holdfast test [NAME …] [options]
   PART                 ${Object.keys(GATE).join(', ')}
   --record             also writes the results to ${GATE_RESULTS}; commit it, and another machine resumes from there
   --report             prints the report, and runs nothing
-./holdfast test ci [PART …] [--list]
+./holdfast test ci [PART …] [--until TIME] [--list]
   What ./holdfast test runs, the simulation, and the part of the gate whose turn it is, with --repeat-failed.
+  --until TIME         in seconds since 1970: after the suites of ./holdfast test, begins none that this machine is too slow to end by then
 ./holdfast test undo [COMMIT …] [--list]
   Undoes past fixes in a copy of the last commit, and expects a suite of the gate to fail for each.
 ./holdfast test simulate [options]
@@ -123,9 +124,8 @@ const stopSignal = () => {
 };
 
 /** Runs suites and prints their progress. `remember` gets those that pass at the first attempt, and `onResult` gets all. */
-const execute = async (suites, { remember, repeatsFailed = false, onResult = () => undefined }) => {
-  const env = suites.length === 0 ? {} : await installTools();
-  const stop = stopSignal();
+const execute = async (suites, { remember, repeatsFailed = false, onResult = () => undefined, mayBegin = () => true, stop = stopSignal() }) => {
+  const env = suites.length === 0 || stop.aborted ? {} : await installTools();
   const running = new Map();
   const alive = setInterval(() => say(`${clock(since()).padStart(6)}  …      ${[...running].map(([name, from]) => `${name} ${clock(performance.now() - from)}`).join(', ')}`), ALIVE_MS);
   const run = async (suite) => {
@@ -137,13 +137,15 @@ const execute = async (suites, { remember, repeatsFailed = false, onResult = () 
     return result;
   };
   const { runAndKeep, results, unstable } = collectResults({ run, remember, repeatsFailed, lanes: LANES });
-  const left = await runSuites(suites, { lanes: LANES, run: runAndKeep, stop }).finally(() => clearInterval(alive));
-  return { results: [...results.values()], unstable, notStarted: left.filter(({ isRepeat }) => !isRepeat) };
+  const leftOut = [];
+  const runOrLeave = async (suite) => (suite.isRepeat || mayBegin(suite) ? runAndKeep(suite) : void leftOut.push(suite));
+  const left = await runSuites(suites, { lanes: LANES, run: runOrLeave, stop }).finally(() => clearInterval(alive));
+  return { results: [...results.values()], unstable, leftOut, notStarted: left.filter(({ isRepeat }) => !isRepeat) };
 };
 
-const finish = ({ results, unstable = [], notStarted = [] }) => {
+const finish = ({ results, unstable = [], notStarted = [], leftOut = [] }) => {
   const all = withInterruption(results, notStarted);
-  say(summaryOf({ results: all, unstable, sinceMs: since() }));
+  say(summaryOf({ results: all, unstable, leftOut, sinceMs: since() }));
   process.exitCode = sumOf(all).failed > 0 ? 1 : 0;
 };
 
@@ -223,7 +225,8 @@ const runGate = async (args) => {
 };
 
 const runCi = async (args) => {
-  const { names, list } = readArguments(args, []);
+  const { names, list, until } = readArguments(args, [], { until: { type: 'string' } });
+  if (until !== undefined && !/^\d+$/.test(until)) refuse('--until takes a time in seconds since 1970, as `date +%s` prints it.');
   checkParts(names);
   const parts = names.length > 0 ? names : [partInTurn(turnOf())];
   const record = openRecord(logs);
@@ -231,7 +234,12 @@ const runCi = async (args) => {
   say(listOf(`./holdfast test, the simulation, and the gate's part ${parts.join(', ')}`, suites));
   if (list) return;
   checkPrerequisites(suites);
-  finish(await execute(suites, { remember: record.remember, repeatsFailed: true }));
+  const options = { remember: record.remember, repeatsFailed: true, stop: stopSignal() };
+  const { true: always, false: others } = Object.groupBy(suites, ({ tier }) => tier === 'first');
+  const first = await execute(always, options);
+  const mayBegin = (suite) => until === undefined || Date.now() + allowanceMs(suite, first.results) <= Number(until) * 1000;
+  const rest = await execute(others, { ...options, mayBegin });
+  finish(Object.fromEntries(Object.keys(first).map((list) => [list, [...first[list], ...rest[list]]])));
 };
 
 const runUndo = async (args) => {

@@ -10,12 +10,12 @@ import { JOURNEYS } from './journeys/table.js';
 import { repository } from './tidy/repository-files.js';
 
 const load = (path: string) => import(join(repository, `${path}.mjs`));
-const { ciSuites, gateFaults, gateSuites, partInTurn } = await load('scripts/lib/gate');
+const { allowanceMs, ciSuites, gateFaults, gateSuites, partInTurn } = await load('scripts/lib/gate');
 const { openGateRecord } = await load('scripts/lib/gate-record');
 const { elapsedMs, verdictOf } = await load('scripts/lib/gate-report');
 const { withInterruption } = await load('scripts/lib/results');
 const { fileSuites } = await load('scripts/lib/suites');
-const { failureLines } = await load('scripts/lib/summary');
+const { failureLines, summaryOf } = await load('scripts/lib/summary');
 const { supportMatrix } = await load('scripts/lib/support-matrix');
 const { catchVerdict, drawnFixes } = await load('scripts/lib/undo');
 const { GATE } = await load('test/gate/parts');
@@ -63,6 +63,17 @@ it('CI runs the first tier and the simulation in every turn, and the whole gate 
   const runs = Object.keys(GATE).map((_, at) => namesOf(ciSuites(suites, [partInTurn(1000 + at)])));
   for (const run of runs) expect(run.filter((name) => always.includes(name)).sort()).toEqual(always.sort());
   expect(runs.flat()).toEqual(expect.arrayContaining(namesOf(gateSuites(suites))));
+});
+
+it('CI has time for a journey on a fast machine, and on a slow one only for shorter suites', () => {
+  const fits = (minutes: number, slowness: number) =>
+    allowanceMs(suite('journey/a', minutes), [{ suite: suite('unit', 3), durationMs: 3 * slowness * 60_000 }]) <= 60 * 60_000;
+  expect([fits(22, 1), fits(22, 2.5), fits(9, 2.5)]).toEqual([true, false, true]);
+});
+
+it('CI names what it had no time for, and does not count it as passed', () => {
+  const summary = summaryOf({ results: [result({ skipped: 0, durationMs: 1 })], unstable: [], leftOut: [suite('journey/a')], sinceMs: 1 });
+  expect(summary).toMatch(/NOT RUN.*\n +journey\/a\n1 passed, 0 failed$/);
 });
 
 it('the gate has every journey of the table', () => {

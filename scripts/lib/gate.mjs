@@ -9,6 +9,9 @@ const PART_MINUTES_MAX = 50;
 const GATE_MINUTES_MAX = 240;
 /** Most of the gate's suites wait for servers about half the time, so it takes three to keep two cores busy. */
 export const GATE_LANES = 3;
+/** Suites that only compute slow down more than the average. The reserve is for the programs that a suite installs on a new machine. */
+const ALLOWANCE_FACTOR = 1.5;
+const ALLOWANCE_RESERVE_MS = 8 * MINUTE;
 /** The suite `unit` has no list of files: jest finds these. */
 const UNIT_TESTS = [
   /^(?:domain|workflows|activities|infra|engines|client|services)\/(?:.*\/)?src\/(?!.*\.int\.test)/,
@@ -43,6 +46,16 @@ export const ciSuites = (suites, parts) => {
   const first = longestFirst(suites.filter(({ tier }) => tier === 'first'));
   const others = gateSuites(suites).filter(({ tier, part, gatePart }) => tier !== 'first' && (part === 'simulation' || parts.includes(gatePart)));
   return [...first, ...longestFirst(others)];
+};
+
+/**
+ * Returns how long a suite may take on the machine that gave these results. It errs on the long side: a suite that is begun must end in CI's time.
+ * @type {(suite: Suite, results: { suite: Suite, durationMs: number }[]) => number}
+ */
+export const allowanceMs = (suite, results) => {
+  const sum = (of) => results.reduce((total, result) => total + of(result), 0);
+  const slowness = sum(({ durationMs }) => durationMs) / sum(({ suite: { expectedMs } }) => expectedMs);
+  return suite.expectedMs * slowness * ALLOWANCE_FACTOR + ALLOWANCE_RESERVE_MS;
 };
 
 /**

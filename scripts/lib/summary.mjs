@@ -42,8 +42,8 @@ const inOneLine = (note) => {
   return cause === '' ? title : `${title} — ${cause}`;
 };
 
-/** @param {{ results: object[], unstable: object[], sinceMs: number }} run the last line is `N passed, N failed` */
-export const summaryOf = ({ results, unstable, sinceMs }) => {
+/** @param {{ results: object[], unstable: object[], leftOut?: object[], sinceMs: number }} run the last line is `N passed, N failed` */
+export const summaryOf = ({ results, unstable, leftOut = [], sinceMs }) => {
   const parts = [...new Set(results.map(({ suite }) => suite.part))].map((part) => {
     const own = results.filter(({ suite }) => suite.part === part);
     const sum = sumOf(own);
@@ -56,6 +56,7 @@ export const summaryOf = ({ results, unstable, sinceMs }) => {
     ...(results.length > SLOWEST ? ['', 'Slowest suites:', ...slowest.map(({ suite, durationMs }) => `${clock(durationMs).padStart(6)}  ${suite.name}`)] : []),
     '',
     `Took ${clock(sinceMs)}. Whole output: tmp/test/.`,
+    ...section('NOT RUN: this machine is too slow to end them in time. Run them with ./holdfast test NAME.', leftOut.map(({ name }) => name)),
     ...section('Unstable: failed at first, and passed when run again by itself:', failureLines(unstable)),
     ...section('Failed:', failureLines(results)),
     countsOf(sumOf(results)),
