@@ -42,6 +42,13 @@ it('shows the whole file only to those who may see passwords', async () => {
   expect(await textFor('query.text', 'credentials.administrator')).toBe(TEXT);
 });
 
+it('takes a request without an option for no repeat of a proposal with it', async () => {
+  const propose = (input: object) => api.post('/proposals', { operation: 'change-schema', cluster: 'shop', input }, { 'idempotency-key': 'with-an-option' });
+  const { id } = (await propose({ again: true })).body;
+  expect((await propose({ again: true })).body.id).toBe(id);
+  expectProblem(await propose({}), 409, 'idempotency-key-reused');
+});
+
 it('keeps a proposal and a scheduled change to their rehearsal', async () => {
   const propose = () => api.post('/proposals', { operation: 'change-schema', cluster: 'shop' }, { 'idempotency-key': 'the-same-request' });
   const { id, input } = (await propose()).body;

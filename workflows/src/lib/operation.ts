@@ -50,8 +50,8 @@ export interface Operation<F extends Fields = Fields, I extends object = object>
   readonly withReadings?: (input: InputOf<F>, cluster: ClusterShape, readings: readonly NodeReading[]) => Resolved<I>;
   /** After `withReadings`, if the route's cluster is a standby: adds what follows from its source. `backups` are the standby's own. */
   readonly withSource?: (input: I, source: Pick<BackupSubject, 'cluster' | 'backups'>, backups: ClusterBackups) => I;
-  /** Fields that name what the request has resolved to, such as the newest rehearsal. A proposal or a schedule keeps them, and so holds for nothing else. */
-  readonly pins?: (input: I) => Partial<InputOf<F>>;
+  /** The field that names what the request has resolved to, such as the newest rehearsal. A proposal or a schedule keeps it, and so holds for nothing else. */
+  readonly pins?: { readonly field: string; readonly to: (input: I) => string | undefined };
   /** A sentence that names what the operation removes or replaces although the request does not say so. The response to the request repeats it. */
   readonly removes?: (given: Pick<Given<I>, 'cluster' | 'input'>) => string | undefined;
   /** Whether it makes nodes of a cluster that exists: the provider is asked for free machines before the plan is made. */

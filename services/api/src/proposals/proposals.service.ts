@@ -54,16 +54,17 @@ export class ProposalsService {
     const { project, actor, idempotencyKey } = context;
     const proposalId = `pr-${digestOf([project, actor, idempotencyKey ?? v4()]).slice(0, 16)}`;
     const subject: Subject = { ...(await this.subjectOf(context, wish)), ...(wish.inWindow === true && { inWindow: true }) };
+    const { pins } = operationOf(subject.kind);
     const isRepeat = ({ proposals }: Proposals): boolean => {
       const first = proposals.find((each) => each.proposalId === proposalId);
-      // The first has also the fields that were pinned.
-      const input = { ...(operationOf(subject.kind).pins && first?.input), ...subject.input };
+      // The first has also the field that was pinned.
+      const input = { ...(pins && { [pins.field]: first?.input[pins.field] }), ...subject.input };
       if (first === undefined || isSameSubject(first, { ...subject, input })) return first !== undefined;
       throw new Problem(409, 'idempotency-key-reused', 'This Idempotency-Key was used for another proposal.');
     };
     if (isRepeat((await this.read(context)).state)) return proposalId;
     const { plan, planHash, clusterName, request } = await this.plan(context, subject);
-    const pinned = { ...subject, input: { ...subject.input, ...operationOf(subject.kind).pins?.(request.input) } };
+    const pinned = { ...subject, input: { ...subject.input, ...(pins && { [pins.field]: pins.to(request.input) }) } };
     if (wish.planHash !== undefined && wish.planHash !== planHash) throw new Problem(412, 'plan-changed', 'The plan has changed and no longer has this hash. Review the new plan and send its hash.', { plan, planHash });
     const proposed = { ...pinned, proposalId, clusterName: subject.clusterName ?? clusterName, plan, planHash, proposer: await this.partyOf(context.token) };
     let reused: Proposal | undefined;

@@ -122,7 +122,7 @@ const storedRequest = (
     requester: token.session?.person === undefined ? { tokenId: token.id } : { memberId: token.id },
     input: {
       ...withExactTimes(operation, Object.fromEntries(Object.entries(body as object).filter(([name]) => name in operation.input))),
-      ...operation.pins?.(request.input),
+      ...(operation.pins && { [operation.pins.field]: operation.pins.to(request.input) }),
     },
     nodeId,
     confirm,

@@ -28,7 +28,7 @@ export const discardRows = operation<typeof COMPARISON_FIELD, Input>({
       refusal: refuseOtherComparison(subject, input),
     };
   },
-  pins: ({ comparisonId = NO_COMPARISON }) => ({ comparisonId }),
+  pins: { field: 'comparisonId', to: ({ comparisonId = NO_COMPARISON }) => comparisonId },
   refuse: (given) => (given.cluster.standby !== undefined && given.input.comparisonId !== NO_COMPARISON ? undefined : refuseRows(given)),
   runbook: (given) => {
     const { comparisonId: id = NO_COMPARISON, database, endsUndo = false, isLastCopy = false } = given.input;

@@ -34,7 +34,7 @@ export const restoreRows = operation<typeof INPUT, Input>({
     const advice = totalOf(tables, 'conflict') > 0 ? ' For those in conflict, compare again with --until, or use --overwrite-conflicts.' : '';
     return { refusal: conflict('nothing-to-restore', `The comparison has found no row to give back.${advice}`) };
   },
-  pins: ({ comparison }) => ({ ...(comparison && { comparisonId: comparison.id }) }),
+  pins: { field: 'comparisonId', to: ({ comparison }) => comparison?.id },
   refuse: refuseRows,
   runbook: (given) => {
     const { input, step } = given;

@@ -25,7 +25,7 @@ export const undoRowRestore = operation<typeof COMPARISON_FIELD, Input>({
     if (canBeUndone(found) || found.state === 'undone') return { input: { comparisonId, database, tables: tables.map(({ name }) => name) } };
     return { refusal: conflict('nothing-to-undo', `No rows of ${subject.cluster.name} were restored from its comparison.`) };
   },
-  pins: ({ comparisonId = NO_COMPARISON }) => ({ comparisonId }),
+  pins: { field: 'comparisonId', to: ({ comparisonId = NO_COMPARISON }) => comparisonId },
   refuse: refuseRows,
   runbook: (given) => {
     const { comparisonId = '', database, tables = [] } = given.input;

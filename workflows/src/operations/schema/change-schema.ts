@@ -32,7 +32,7 @@ export const changeSchema = operation<typeof INPUT, SchemaChangeInput>({
   duringMigration: 'never',
   input: INPUT,
   withBackups: (input, { cluster }) => resolve(input, cluster),
-  pins: ({ rehearsal }) => ({ rehearsalId: rehearsal.id }),
+  pins: { field: 'rehearsalId', to: ({ rehearsal }) => rehearsal.id },
   refuse: ({ cluster, input }) => whyNoSchemaChange(cluster, input.rehearsal.database),
   runbook: ({ cluster, input, step, forwardStep }) => {
     const { rehearsal, done, lockTimeoutMs, retryForMs, inDoubt, doubtTurn } = input;

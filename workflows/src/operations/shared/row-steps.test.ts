@@ -100,7 +100,8 @@ describe.each(['restore-rows', 'undo-row-restore', 'discard-rows'])('%s', (kind)
   it('pins its comparison for a proposal or a schedule', () => {
     const subject: BackupSubject = { cluster: CLUSTER, backups: { ...NO_BACKUPS, rows: { ...COMPARED, ...rows } }, reading: {}, now: new Date(AT) };
     const { input } = operationNamed(kind).withBackups?.({}, subject) as { input: object };
-    expect(operationNamed(kind).pins?.(input)).toEqual({ comparisonId: 'abc' });
+    const { field, to } = operationNamed(kind).pins!;
+    expect([field, to(input)]).toEqual(['comparisonId', 'abc']);
   });
   it('names the database', () => expect(JSON.stringify(planOf(kind, { comparisonId: 'abc' }, rows))).toContain('billing'));
 });
