@@ -1,7 +1,7 @@
 #!/bin/sh
 # A DNS hook for any server that takes dynamic updates (RFC 2136), such as BIND or Knot. See how-to/connect-applications.md.
 # Holdfast calls it as: dns-hook.sh point|remove NAME ADDRESS, and for ACME as: dns-hook.sh set-txt|remove-txt NAME VALUE
-# Set DNS_SERVER, DNS_ZONE and DNS_KEY_FILE (the TSIG key) for the workers; optionally DNS_PORT, and NSUPDATE=knsupdate.
+# Set DNS_SERVER, DNS_ZONE and DNS_KEY_FILE (the TSIG key) in your copy of this file; optionally DNS_PORT, and NSUPDATE=knsupdate.
 # If the zone has secondary servers, set DNS_WAIT_SECONDS to the time that a change takes to reach them.
 set -eu
 action=$1 name=$2 value=$3
