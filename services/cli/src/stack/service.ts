@@ -136,7 +136,8 @@ export const installService = async (places: StackPlaces, user: string, { docker
   giveHome(home, ids);
   mkdirSync(ENVIRONMENT_FOLDER, { recursive: true });
   // The file may contain the password of an event store; systemd reads it as root.
-  writeFileSync(ENVIRONMENT_FILE, environmentOf(places.env), { mode: 0o600 });
+  const before = existsSync(ENVIRONMENT_FILE) ? readFileSync(ENVIRONMENT_FILE, 'utf8') : '';
+  writeFileSync(ENVIRONMENT_FILE, environmentOf(places.env, before), { mode: 0o600 });
   chmodSync(ENVIRONMENT_FILE, 0o600);
   const isPackage = isInstalledPackage(places.repository);
   if (isPackage) await copyForService(places, async () => (isService(places) ? stopService() : undefined));
@@ -205,10 +206,15 @@ const quote = (text: string): string => `"${text.replace(/[\\"]/g, '\\$&').repla
 /** In a command line, `$` begins a variable too; see systemd.service(5). */
 const argument = (text: string): string => quote(text).replaceAll('$', '$$$$');
 
-/** The caller's Holdfast, Temporal and OpenTelemetry variables, in the form of systemd.exec(5)'s EnvironmentFile. */
-export const environmentOf = (env: NodeJS.ProcessEnv): string =>
+const COPIED = /^(HOLDFAST|TEMPORAL|OTEL)_/;
+/** A value goes on in the next line within quotes, and after a backslash. */
+const ASSIGNMENT = /^[ \t]*(\w+)[ \t]*=[ \t]*(?:"(?:\\.|[^"\\])*"|'[^']*')?(?:\\.|[^\n\\])*\n?/gms;
+
+/** The caller's Holdfast, Temporal and OpenTelemetry variables, after the other lines of the file `before`. See EnvironmentFile in systemd.exec(5). */
+export const environmentOf = (env: NodeJS.ProcessEnv, before = ''): string =>
+  before.replace(ASSIGNMENT, (whole, name: string) => (COPIED.test(name) ? '' : whole)).replace(/[^\n]$/, '$&\n') +
   Object.entries(env)
-    .filter(([name]) => /^(HOLDFAST|TEMPORAL|OTEL)_/.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
+    .filter(([name]) => COPIED.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
     .map(([name, value]) => `${name}="${(value ?? '').replace(/[\\"$`]/g, '\\$&')}"\n`)
     .join('');
 
