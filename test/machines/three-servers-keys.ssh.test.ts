@@ -51,3 +51,16 @@ it(
   },
   TEST_MS,
 );
+
+it(
+  "a repeated spread logs in with the administrator's new token, and gives it to the members whose copy was revoked",
+  async () => {
+    const active = await scene.whole();
+    await on(active, `rm ${MEMBER.home}/admin-token; ${MEMBER.programs}/member token; ${MEMBER.command} tokens revoke admin`);
+    await scene.json(...scene.spreading());
+    await scene.json('hosts', 'list');
+    expect((await scene.cli('context', 'list')).out).toContain('token:admin-2');
+    for (const address of scene.addresses) await on(address, `${MEMBER.command} hosts list`);
+  },
+  TEST_MS,
+);

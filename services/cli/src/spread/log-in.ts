@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gatewayUrlOf, MEMBER } from '@holdfast/infra/member';
+import { allEnded } from '@holdfast/infra/waiting';
 import { HoldfastApi } from '../client/holdfast-api.js';
 import { targetOfContext } from '../client/target.js';
 import { changeContexts, contextsFile, readContexts, withContext, type NamedContext } from '../login/contexts-file.js';
@@ -9,6 +10,7 @@ import { warnIfOverridden } from '../login/index.js';
 import { CliFailure } from '../problem.js';
 import type { Members } from './members.js';
 import { nameOf, type Roster } from './roster.js';
+import type { Server } from './server.js';
 import { DEFAULT_BACKUP_FOLDER } from './settings.js';
 
 /** The user's own certificate is valid only for its name. */
@@ -18,22 +20,53 @@ const contextOf = ({ id, members, authority, settings: { name, apiCertificate } 
   return { name: `holdfast-${id.slice(0, 4)}`, url, otherUrls, ...(apiCertificate === undefined && { authority: authority.certificate }) };
 };
 
+const TOKEN_FILE = `${MEMBER.home}/admin-token`;
+
+/** A token, and its actor or why the API cannot be used with it. */
+interface Tried {
+  readonly token: string;
+  readonly actor?: string;
+  readonly failure?: CliFailure;
+}
+
+const loggedIn = (roster: Roster, { token, actor = 'token:admin' }: Tried): NamedContext => ({
+  ...contextOf(roster),
+  login: { token, method: 'token', actor },
+});
+
+const tryToken = async ({ roster, session }: Members, token: string): Promise<Tried> => {
+  try {
+    const { actor } = await HoldfastApi.of(session.context, targetOfContext(loggedIn(roster, { token }))).GET('/v1/session');
+    return { token, actor };
+  } catch (failure) {
+    if (!(failure instanceof CliFailure)) throw failure;
+    return { token, failure };
+  }
+};
+
+const tokenOn = async (server: Server): Promise<string> => ((await server.has(TOKEN_FILE)) ? server.run('Reading the token', ['show', TOKEN_FILE]) : '');
+
+/** `member token` renews only the active member's copy. Returns a copy that the API accepts, and replaces those that it rejects. */
+const shareToken = async (members: Members): Promise<Tried> => {
+  const tried = await allEnded(members.servers.map(async (server) => ({ server, ...(await tryToken(members, await tokenOn(server))) })));
+  const accepted = tried.find(({ failure }) => failure === undefined);
+  if (accepted === undefined) return tried[0] ?? { token: '' };
+  const rejected = tried.filter(({ failure }) => failure?.problem.code === 'unauthenticated');
+  await allEnded(rejected.map(({ server }) => server.put({ [TOKEN_FILE]: `${accepted.token}\n` })));
+  return accepted;
+};
+
 /** Logs in as the first administrator, and says how to go on. */
 export const logIn = async (members: Members): Promise<void> => {
   const { roster, session } = members;
   const { context } = session;
   session.remember(roster);
-  const token = (await members.servers[0]?.run('Reading the token', ['show', `${MEMBER.home}/admin-token`])) ?? '';
-  const named: NamedContext = { ...contextOf(roster), login: { token, method: 'token', actor: 'token:admin' } };
+  const tried = await shareToken(members);
+  const named = loggedIn(roster, tried);
   changeContexts(context.env, (all) => ({ ...withContext(all, named), current: named.name }));
   const authorityFile = join(dirname(contextsFile(context.env)), `${named.name}.crt`);
   writeFileSync(authorityFile, roster.authority.certificate);
-  try {
-    await HoldfastApi.of(context, targetOfContext(named)).GET('/v1/session');
-  } catch (failure) {
-    if (!(failure instanceof CliFailure)) throw failure;
-    context.say(`Warning: Holdfast runs, but this computer cannot use its API. ${failure.message}`);
-  }
+  if (tried.failure !== undefined) context.say(`Warning: Holdfast runs, but this computer cannot use its API. ${tried.failure.message}`);
   const [urls, { to }] = [[named.url, ...(named.otherUrls ?? [])], roster.settings.backups];
   context.document({ context: named.name, urls, authorityFile, backupFolder: to });
   context.print(

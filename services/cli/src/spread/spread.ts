@@ -43,7 +43,7 @@ export const spread = async (context: CliContext, hosts: readonly string[], opti
     const members = new Members(session, await rosterFor(session, servers, local, options));
     const source = await sourceFor(members, local);
     if (members.roster.stage === 'complete')
-      context.say('These servers run Holdfast already, and are not changed. See: ./holdfast control-plane configure --help');
+      context.say('These servers run Holdfast already, and keep their settings. See: ./holdfast control-plane configure --help');
     else await build(members, source, options);
     await source?.discard();
     await logIn(members);
