@@ -33,3 +33,9 @@ it.each([
   expect([code, out]).toEqual([0, expect.stringContaining('Inspection')]);
   expect(out).not.toContain('rows compare');
 });
+
+it('shows the backups, and warns, if the connection for the hint breaks', async () => {
+  api.on('GET /v1/clusters/shop', { broken: true });
+  const { code, out, err } = await api.holdfast(['backups', 'show', 'shop']);
+  expect([code, out, err]).toEqual([0, expect.stringContaining('Inspection'), expect.stringContaining('a hint may be missing')]);
+});

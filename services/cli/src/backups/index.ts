@@ -79,7 +79,11 @@ const show: Leaf<object> = {
 
 /** Only for a hint, so a cluster that cannot be read does not fail the command. */
 const givesRowsBack = async (context: CliContext, cluster: string): Promise<boolean> => {
-  const found = await new HoldfastApi(context).GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }).catch(() => undefined);
+  const found = await new HoldfastApi(context).findCluster(cluster).catch((failure: unknown) => {
+    if (!(failure instanceof CliFailure)) throw failure;
+    context.say(`Warning: the cluster could not be read, so a hint may be missing. ${failure.message}`);
+    return undefined;
+  });
   if (found === undefined || found.standby || found.upgrade) return false;
   const [{ hasRowComparison }, { findTraits }] = await Promise.all([import('@holdfast/domain'), import('@holdfast/engines/specs')]);
   const traits = findTraits(found.engine);
