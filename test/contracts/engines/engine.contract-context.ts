@@ -2,8 +2,8 @@ import type { EngineNode } from '@holdfast/domain';
 import { holdsSoon } from '../../support/holds-soon.js';
 import type { EngineHarness, TestCluster } from './engine.harness.js';
 
-/** Only ends a test that hangs. On a busy machine, one that creates five servers can take over five minutes. */
-export const TEST_TIMEOUT_MS = 900_000;
+/** Long enough for a busy machine; a test that needs it all is broken. */
+export const TEST_TIMEOUT_MS = 300_000;
 export interface Context {
   harness: EngineHarness;
   cluster: TestCluster;

@@ -5,7 +5,7 @@ import { eventually } from '../machines/machine.harness.js';
 import { never, pause } from './engine.harness.js';
 import { type GroupHarness, GroupWriter, rowsOn, writeThrough } from './multi-primary-engine.harness.js';
 
-export const TEST_TIMEOUT_MS = 900_000;
+export const TEST_TIMEOUT_MS = 300_000;
 /** Far above what a driver needs to say goodbye. */
 export const LEAVE_MS = 60_000;
 /** Above every failure detector's period. */

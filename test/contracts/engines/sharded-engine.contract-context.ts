@@ -5,7 +5,7 @@ import { never, pause } from './engine.harness.js';
 import { eventually } from '../machines/machine.harness.js';
 import { type ClusterClient, type ClusterWriter, lostBy, type ShardedHarness, whileShardsAreWritten } from './sharded-engine.harness.js';
 
-export const TEST_TIMEOUT_MS = 900_000;
+export const TEST_TIMEOUT_MS = 300_000;
 export const SLOTS = 16_384;
 export const KEYS = 3_000;
 /** Client libraries end a command that is not answered after about so long (node-redis: connectTimeout, 5 s). */

@@ -8,7 +8,7 @@ import { localHarness } from '../../machines/machine.local-harness.js';
 
 /** HOLDFAST_TEST_POSTGRESQL: `all` or `all-18` adds the contract of replicated engines. */
 const [SCOPE, VERSION = '17'] = (process.env['HOLDFAST_TEST_POSTGRESQL'] ?? '').split('-');
-const TEST_TIMEOUT_MS = 900_000;
+const TEST_TIMEOUT_MS = 300_000;
 
 const onLocalMachines = async (): Promise<EngineHarness> => {
   const { provider, destroy } = await localHarness();
