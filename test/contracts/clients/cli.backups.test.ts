@@ -39,3 +39,12 @@ it('shows the backups, and warns, if the connection for the hint breaks', async 
   const { code, out, err } = await api.holdfast(['backups', 'show', 'shop']);
   expect([code, out, err]).toEqual([0, expect.stringContaining('Inspection'), expect.stringContaining('a hint may be missing')]);
 });
+
+it.each([
+  [500, 'internal', true],
+  [404, 'cluster-not-found', false],
+])('warns of the answer %d to the request for the hint only if it is a failure', async (status, name, warns) => {
+  api.on('GET /v1/clusters/shop', problem(status, name, 'No.'));
+  const { code, err } = await api.holdfast(['backups', 'show', 'shop']);
+  expect([code, err.includes('a hint may be missing')]).toEqual([0, warns]);
+});

@@ -7,7 +7,7 @@ import type { CliContext } from '../context.js';
 import { reasonOption, type Leaf, type Running } from '../leaf.js';
 import { addWithOperations } from '../operations/add-with-operations.js';
 import { escapeLine, millisecondsOf, showBytes, showDuration, type Column } from '../output/format.js';
-import { CliFailure, malformed } from '../problem.js';
+import { CliFailure, EXIT, malformed } from '../problem.js';
 import { CONFINEMENT_OPTIONS, confinementOf, NODE_ACCESS_WORDS, type ConfinementOptions } from './confinement.js';
 import { setDefault, showDefaults, unsetDefault } from './defaults.js';
 import { awaitFirstBackup } from './first-backup.js';
@@ -79,9 +79,10 @@ const show: Leaf<object> = {
 
 /** Only for a hint, so a cluster that cannot be read does not fail the command. */
 const givesRowsBack = async (context: CliContext, cluster: string): Promise<boolean> => {
-  const found = await new HoldfastApi(context).findCluster(cluster).catch((failure: unknown) => {
+  const found = await new HoldfastApi(context).GET('/v1/clusters/{cluster}', { params: { path: { cluster } } }).catch((failure: unknown) => {
     if (!(failure instanceof CliFailure)) throw failure;
-    context.say(`Warning: the cluster could not be read, so a hint may be missing. ${failure.message}`);
+    // A deleted cluster keeps its backups, but has no rows to compare.
+    if (failure.exitCode !== EXIT.refused) context.say(`Warning: the cluster could not be read, so a hint may be missing. ${failure.message}`);
     return undefined;
   });
   if (found === undefined || found.standby || found.upgrade) return false;
