@@ -19,7 +19,7 @@ import { runProgram } from '@holdfast/infra/toolchain';
 import type { CliContext } from '../context.js';
 import { refuseDowngrade } from '../stack/downgrade.js';
 import { runAlone } from '../stack/processes.js';
-import { serviceEnvironment, uninstallService } from '../stack/service.js';
+import { ownVariables, serviceEnvironment, uninstallService } from '../stack/service.js';
 import { scheduleFile, withStorage } from '../stack/stack-places.js';
 import { Stack } from '../stack/stack.js';
 import { refused, type Schedule } from '../system/own-backup.js';
@@ -86,6 +86,8 @@ export class Source {
   /** Throws CliFailure if clusters or their backups would be out of the members' reach. */
   async check(context: CliContext, servers: readonly Server[]): Promise<void> {
     if (this.isRetired) return;
+    const left = this.stack.isService ? ownVariables() : [];
+    if (left.length > 0) context.sayOnce(`Warning: members take only Holdfast's own settings, so they will run without ${left.join(', ')}.`);
     await withStorage(this.stack.places, async ({ store }) => {
       for (const stream of await store.listStreams(CLUSTER_STREAM_PREFIX)) {
         const cluster = (await store.readState(stream, CLUSTER_FOLD))?.state;

@@ -136,8 +136,7 @@ export const installService = async (places: StackPlaces, user: string, { docker
   giveHome(home, ids);
   mkdirSync(ENVIRONMENT_FOLDER, { recursive: true });
   // The file may contain the password of an event store; systemd reads it as root.
-  const before = existsSync(ENVIRONMENT_FILE) ? readFileSync(ENVIRONMENT_FILE, 'utf8') : '';
-  writeFileSync(ENVIRONMENT_FILE, environmentOf(places.env, before), { mode: 0o600 });
+  writeFileSync(ENVIRONMENT_FILE, environmentOf(places.env, textIn(ENVIRONMENT_FILE)), { mode: 0o600 });
   chmodSync(ENVIRONMENT_FILE, 0o600);
   const isPackage = isInstalledPackage(places.repository);
   if (isPackage) await copyForService(places, async () => (isService(places) ? stopService() : undefined));
@@ -154,7 +153,7 @@ export const uninstallService = async (): Promise<boolean> => {
   await systemctl(['disable', '--now', SERVICE], STOP_MS);
   rmSync(UNIT_FILE);
   removeServiceCopy();
-  rmSync(ENVIRONMENT_FILE, { force: true });
+  removeCopiedVariables();
   // The user may keep a hook or a certificate there.
   if (existsSync(ENVIRONMENT_FOLDER) && readdirSync(ENVIRONMENT_FOLDER).length === 0) rmSync(ENVIRONMENT_FOLDER, { recursive: true });
   await systemctl(['daemon-reload'], CALL_MS);
@@ -217,6 +216,19 @@ export const environmentOf = (env: NodeJS.ProcessEnv, before = ''): string =>
     .filter(([name]) => COPIED.test(name) && !['HOLDFAST_HOME', 'HOLDFAST_TOOLS', 'HOLDFAST_SERVICE'].includes(name))
     .map(([name, value]) => `${name}="${(value ?? '').replace(/[\\"$`]/g, '\\$&')}"\n`)
     .join('');
+
+const textIn = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
+
+/** The file stays if the user has added lines to it. */
+export const removeCopiedVariables = (file = ENVIRONMENT_FILE): void => {
+  const own = environmentOf({}, textIn(file));
+  if (own.trim() === '') rmSync(file, { force: true });
+  else writeFileSync(file, own);
+};
+
+/** The names of the variables that the user has added to the service's file. */
+export const ownVariables = (file = ENVIRONMENT_FILE): string[] =>
+  [...textIn(file).matchAll(ASSIGNMENT)].map(([, name = '']) => name).filter((name) => !COPIED.test(name));
 
 /** Creates the home, whose parent may be writable only by root, and sets its owner. Throws ServiceFailure for a symbolic link, which could point anywhere. */
 const giveHome = (home: string, ids: RunAs): void => {
