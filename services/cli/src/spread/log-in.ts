@@ -9,7 +9,7 @@ import { changeContexts, contextsFile, readContexts, withContext, type NamedCont
 import { warnIfOverridden } from '../login/index.js';
 import { CliFailure } from '../problem.js';
 import type { Members } from './members.js';
-import { nameOf, type Roster } from './roster.js';
+import { nameOf, type Roster, type RosterMember } from './roster.js';
 import type { Server } from './server.js';
 import { DEFAULT_BACKUP_FOLDER } from './settings.js';
 
@@ -44,15 +44,24 @@ const tryToken = async ({ roster, session }: Members, token: string): Promise<Tr
   }
 };
 
-const tokenOn = async (server: Server): Promise<string> => ((await server.has(TOKEN_FILE)) ? server.run('Reading the token', ['show', TOKEN_FILE]) : '');
+const readToken = (server: Server): Promise<string> => server.run('Reading the token', ['show', TOKEN_FILE]);
+const tokenOn = async (server: Server): Promise<string> => ((await server.has(TOKEN_FILE)) ? readToken(server) : '');
+
+const putToken = (servers: readonly Server[], token: string): Promise<unknown> => allEnded(servers.map((server) => server.put({ [TOKEN_FILE]: `${token}\n` })));
+
+/** Has the active member create the administrator's token, and copies it to all. */
+export const createToken = async (members: Members, active: RosterMember): Promise<void> => {
+  await members.tell(active, "Creating the administrator's token", 'token');
+  await putToken(members.servers, await readToken(members.serverOf(active)));
+};
 
 /** `member token` renews only the active member's copy. Returns a copy that the API accepts, and replaces those that it rejects. */
 const shareToken = async (members: Members): Promise<Tried> => {
   const tried = await allEnded(members.servers.map(async (server) => ({ server, ...(await tryToken(members, await tokenOn(server))) })));
   const accepted = tried.find(({ failure }) => failure === undefined);
   if (accepted === undefined) return tried[0] ?? { token: '' };
-  const rejected = tried.filter(({ failure }) => failure?.problem.code === 'unauthenticated');
-  await allEnded(rejected.map(({ server }) => server.put({ [TOKEN_FILE]: `${accepted.token}\n` })));
+  const rejected = tried.filter(({ failure }) => failure?.problem.code === 'unauthenticated').map(({ server }) => server);
+  await putToken(rejected, accepted.token);
   return accepted;
 };
 
