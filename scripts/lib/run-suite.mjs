@@ -16,7 +16,7 @@ import { TOOLING_TESTS } from './suites.mjs';
 const MINUTE = 60_000;
 /** A suite's timeout is this multiple of its expected duration, and at least LIMIT_MS_MIN: enough for a busy machine, while a hung suite still ends. */
 const LIMIT_FACTOR = 10;
-const LIMIT_MS_MIN = 40 * MINUTE;
+const LIMIT_MS_MIN = 50 * MINUTE;
 /** HOLDFAST_CHAOS may select every cell, so allow a whole day. */
 const LIMIT_MS = process.env.HOLDFAST_CHAOS === undefined ? 0 : 24 * 60 * MINUTE;
 
